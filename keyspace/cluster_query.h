@@ -1,9 +1,9 @@
 /* keyspace/cluster_query.h - the queries to the cluster whose results a client awaits.
  *
- *     handler -> operation_query -> clients_io.query -> quorum_query, or a module of node/
+ *     handler -> operation_query -> clients_io.query -> keyspace_query, or a module of node/
  *     handler <- operation_on_result <- query.waiter  <-'
  *
- * A new query needs a kind here, and a case in quorum_query or, if the node answers it, in
+ * A new query needs a kind here, and a case in keyspace_query or, if the node answers it, in
  * node/wiring.c.
  *
  * A query is borrowed for the call that starts it. Its waiter runs exactly once, possibly before
@@ -24,7 +24,7 @@ struct server_request;
 
 /* Each comment gives the argument of the query and the type of its result. */
 enum cluster_query_kind {
-    /* The quorum answers these. */
+    /* The keyspace answers these. */
     CLUSTER_QUERY_OPERATION,   /* `op`, on one key -> struct op_result */
     CLUSTER_QUERY_TRANSACTION, /* `transaction` -> struct txn_result */
     CLUSTER_QUERY_LIST,        /* `list`, for one page of keys -> struct list_result */

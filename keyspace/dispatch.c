@@ -17,49 +17,49 @@
 #include "quorum/transfer/send.h"
 #include "txn/commit/read.h"
 
-static void on_response(struct quorum *quorum, uint16_t from, const struct message *message)
+static void on_response(struct keyspace *keyspace, uint16_t from, const struct message *message)
 {
-    feedback_observe(&quorum->vnode, from, message);
-    (void)pending_on_response(&quorum->env, from, message);
+    feedback_observe(&keyspace->vnode, from, message);
+    (void)pending_on_response(&keyspace->env, from, message);
 }
 
-static void on_acks(struct quorum *quorum, uint16_t from, const struct message *message)
+static void on_acks(struct keyspace *keyspace, uint16_t from, const struct message *message)
 {
     struct message ack = {.type = MESSAGE_ACKS};
 
     for (uint32_t i = 0; i < message->acks.ids_count; i++) {
         ack.request = message->acks.ids[i];
-        on_response(quorum, from, &ack);
+        on_response(keyspace, from, &ack);
     }
 }
 
 /* A member that refuses background work may well serve clients, so it is not avoided for that. */
-static void on_refuse(struct quorum *quorum, uint16_t from, const struct message *message)
+static void on_refuse(struct keyspace *keyspace, uint16_t from, const struct message *message)
 {
-    if (!pending_is_background(&quorum->env, message->request)) {
-        feedback_observe(&quorum->vnode, from, message);
+    if (!pending_is_background(&keyspace->env, message->request)) {
+        feedback_observe(&keyspace->vnode, from, message);
     }
-    (void)pending_on_response(&quorum->env, from, message);
+    (void)pending_on_response(&keyspace->env, from, message);
 }
 
-static void on_in_transit(struct quorum *quorum, uint16_t from, const struct message *message)
+static void on_in_transit(struct keyspace *keyspace, uint16_t from, const struct message *message)
 {
     const struct message_in_transit *body = &message->in_transit;
 
     (void)from;
     for (uint32_t i = 0; i < body->ids_count; i++) {
-        pending_on_transit(&quorum->env, body->ids[i], body->cause);
+        pending_on_transit(&keyspace->env, body->ids[i], body->cause);
     }
     for (uint32_t i = 0; i < body->pulls_count; i++) {
-        pull_on_transit(&quorum->anti_entropy, body->pulls[i]);
+        pull_on_transit(&keyspace->anti_entropy, body->pulls[i]);
     }
 }
 
-bool quorum_transit_concerns_clients(const struct quorum *quorum,
-                                     const struct message_in_transit *notice)
+bool keyspace_transit_concerns_clients(const struct keyspace *keyspace,
+                                       const struct message_in_transit *notice)
 {
     for (uint32_t i = 0; i < notice->ids_count; i++) {
-        if (!pending_is_background(&quorum->env, notice->ids[i])) {
+        if (!pending_is_background(&keyspace->env, notice->ids[i])) {
             return true;
         }
     }
@@ -75,29 +75,29 @@ static bool message_is_valid(const struct env *env, const struct message *messag
            (message->type != MESSAGE_HINT || message->hint.target < env->options.members_count);
 }
 
-static void on_relay(struct quorum *quorum, uint16_t from, const struct message *message)
+static void on_relay(struct keyspace *keyspace, uint16_t from, const struct message *message)
 {
     struct message inner;
 
-    if (!relay_on_message(&quorum->env, from, message, &inner) ||
-        !message_is_valid(&quorum->env, &inner)) {
+    if (!relay_on_message(&keyspace->env, from, message, &inner) ||
+        !message_is_valid(&keyspace->env, &inner)) {
         return;
     }
-    const struct message *restored = upload_restore(&quorum->env, message->relay.sender, &inner);
+    const struct message *restored = upload_restore(&keyspace->env, message->relay.sender, &inner);
     if (restored != NULL) {
-        message_dispatch(quorum, message->relay.sender, restored);
+        message_dispatch(keyspace, message->relay.sender, restored);
     }
 }
 
 void message_dispatch(void *context, uint16_t from, const struct message *message)
 {
-    struct quorum *quorum = context;
+    struct keyspace *keyspace = context;
 
-    ASSERT(from < quorum->env.options.members_count);
-    ASSERT(message->partition < quorum->env.options.partitions_count);
-    if ((message->epoch != quorum->env.replicas[message->partition].epoch &&
-         !fence_passes(&quorum->fence, from, message)) ||
-        !actor_fence_passes(&quorum->fence, from, message)) {
+    ASSERT(from < keyspace->env.options.members_count);
+    ASSERT(message->partition < keyspace->env.options.partitions_count);
+    if ((message->epoch != keyspace->env.replicas[message->partition].epoch &&
+         !fence_passes(&keyspace->fence, from, message)) ||
+        !actor_fence_passes(&keyspace->fence, from, message)) {
         return;
     }
     switch (message->type) {
@@ -111,24 +111,24 @@ void message_dispatch(void *context, uint16_t from, const struct message *messag
     }
 }
 
-void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,
-                       const struct message *message)
+void keyspace_on_message(struct keyspace *keyspace, struct now now, uint16_t from,
+                         const struct message *message)
 {
-    env_set_now(&quorum->env, now);
-    ASSERT(from < quorum->env.options.members_count);
-    if (!message_is_valid(&quorum->env, message)) {
+    env_set_now(&keyspace->env, now);
+    ASSERT(from < keyspace->env.options.members_count);
+    if (!message_is_valid(&keyspace->env, message)) {
         return; /* The peer is faulty: the handshake has checked its partition count. */
     }
-    env_enter(&quorum->env, now);
-    hlc_observe(&quorum->env, message->hlc);
-    struct tracer *tracer = &quorum->env.tracer;
-    bool is_traced = quorum->env.members[from].announced.trace != 0;
+    env_enter(&keyspace->env, now);
+    hlc_observe(&keyspace->env, message->hlc);
+    struct tracer *tracer = &keyspace->env.tracer;
+    bool is_traced = keyspace->env.members[from].announced.trace != 0;
     uint64_t outer =
         tracer_enter(tracer, is_traced ? tracer_on_arrival(tracer, from, message->type) : 0);
-    message = upload_restore(&quorum->env, from, message);
-    if (message != NULL && store_epoch_is_current(&quorum->store_epochs, from, message)) {
-        message_dispatch(quorum, from, message);
+    message = upload_restore(&keyspace->env, from, message);
+    if (message != NULL && store_epoch_is_current(&keyspace->store_epochs, from, message)) {
+        message_dispatch(keyspace, from, message);
     }
     tracer_leave(tracer, outer);
-    env_leave(&quorum->env);
+    env_leave(&keyspace->env);
 }

@@ -18,453 +18,456 @@
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
-static struct voter_hooks voter_hooks_of(struct quorum *quorum)
+static struct voter_hooks voter_hooks_of(struct keyspace *keyspace)
 {
     return (struct voter_hooks){
-        .voter = &quorum->txn.voter,
+        .voter = &keyspace->txn.voter,
         .hand_over = txn_voter_hand_over,
         .take_over = txn_voter_take_over,
         .on_log_loss = txn_voter_on_log_loss,
     };
 }
 
-static struct field_hooks field_hooks_of(struct quorum *quorum)
+static struct field_hooks field_hooks_of(struct keyspace *keyspace)
 {
     return (struct field_hooks){
-        .expiry = &quorum->field_expiry,
+        .expiry = &keyspace->field_expiry,
         .room = field_expiry_room,
         .visit = field_expiry_visit,
     };
 }
 
-struct quorum *quorum_new(const struct options *config, const struct quorum_options *options)
+struct keyspace *keyspace_new(const struct options *config, const struct quorum_options *options)
 {
-    struct quorum *quorum = mem_alloc_zero(1, sizeof(*quorum));
+    struct keyspace *keyspace = mem_alloc_zero(1, sizeof(*keyspace));
 
-    env_init(&quorum->env, config, options, (struct dispatcher){message_dispatch, quorum});
-    vnode_layer_init(&quorum->vnode, &quorum->env);
-    kept_flushes_init(&quorum->kept, &quorum->vnode.store, &quorum->vnode.locks);
-    dataset_init(&quorum->dataset, &quorum->vnode);
-    access_init(&quorum->access, &quorum->vnode);
-    notifier_init(&quorum->notifier, &quorum->vnode.vnodes);
-    quorum->notifier.feeds.locks = &quorum->vnode.locks;
-    subscriber_init(&quorum->subscriber, &quorum->vnode.vnodes);
-    feed_consumer_init(&quorum->feed_consumer, &quorum->notifier.feeds);
-    fence_init(&quorum->fence, &quorum->vnode);
-    replica_init(&quorum->replica, &quorum->vnode);
-    bulk_writes_init(&quorum->bulk_writes, &quorum->vnode, &quorum->fence);
-    hints_init(&quorum->hints, &quorum->vnode);
-    hint_replay_init(&quorum->hints);
-    rounds_init(&quorum->rounds, &quorum->vnode, &quorum->fence);
-    coordinator_init(&quorum->coordinator, &quorum->rounds, &quorum->bulk_writes);
-    txn_protocol_init(&quorum->txn, &quorum->rounds, &quorum->coordinator);
-    txn_scheduler_init(&quorum->scheduler, &quorum->vnode.vnodes, &quorum->coordinator,
-                       &quorum->txn);
-    key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
-    dbsize_init(&quorum->dbsize, &quorum->vnode);
-    change_source_init(&quorum->change_source, &quorum->coordinator);
-    consumers_init(&quorum->consumers, &quorum->vnode, &quorum->change_source);
-    store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
-    transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs,
-                   voter_hooks_of(quorum));
-    page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
-    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->coordinator, field_hooks_of(quorum));
-    field_expiry_init(&quorum->field_expiry, &quorum->vnode, &quorum->scheduler,
-                      sweep_room_callback(&quorum->sweep));
-    flush_sweep_init(&quorum->flush_sweep, &quorum->sweep);
-    eviction_init(&quorum->eviction, &quorum->dataset, &quorum->coordinator, &quorum->scheduler);
-    anti_entropy_init(&quorum->anti_entropy, &quorum->vnode, &quorum->transfers, &quorum->sweep,
-                      &quorum->coordinator);
-    disk_scan_init(&quorum->disk_scan, &quorum->vnode);
-    scrub_init(&quorum->scrub, &quorum->vnode, &quorum->anti_entropy, &quorum->disk_scan);
-    actor_gc_init(&quorum->actor_gc, &quorum->vnode, &quorum->hints, &quorum->scrub);
-    return quorum;
+    env_init(&keyspace->env, config, options, (struct dispatcher){message_dispatch, keyspace});
+    vnode_layer_init(&keyspace->vnode, &keyspace->env);
+    kept_flushes_init(&keyspace->kept, &keyspace->vnode.store, &keyspace->vnode.locks);
+    dataset_init(&keyspace->dataset, &keyspace->vnode);
+    access_init(&keyspace->access, &keyspace->vnode);
+    notifier_init(&keyspace->notifier, &keyspace->vnode.vnodes);
+    keyspace->notifier.feeds.locks = &keyspace->vnode.locks;
+    subscriber_init(&keyspace->subscriber, &keyspace->vnode.vnodes);
+    feed_consumer_init(&keyspace->feed_consumer, &keyspace->notifier.feeds);
+    fence_init(&keyspace->fence, &keyspace->vnode);
+    replica_init(&keyspace->replica, &keyspace->vnode);
+    bulk_writes_init(&keyspace->bulk_writes, &keyspace->vnode, &keyspace->fence);
+    hints_init(&keyspace->hints, &keyspace->vnode);
+    hint_replay_init(&keyspace->hints);
+    rounds_init(&keyspace->rounds, &keyspace->vnode, &keyspace->fence);
+    coordinator_init(&keyspace->coordinator, &keyspace->rounds, &keyspace->bulk_writes);
+    txn_protocol_init(&keyspace->txn, &keyspace->rounds, &keyspace->coordinator);
+    txn_scheduler_init(&keyspace->scheduler, &keyspace->vnode.vnodes, &keyspace->coordinator,
+                       &keyspace->txn);
+    key_scans_init(&keyspace->key_scans, &keyspace->vnode, &keyspace->coordinator);
+    dbsize_init(&keyspace->dbsize, &keyspace->vnode);
+    change_source_init(&keyspace->change_source, &keyspace->coordinator);
+    consumers_init(&keyspace->consumers, &keyspace->vnode, &keyspace->change_source);
+    store_epochs_init(&keyspace->store_epochs, &keyspace->vnode, &keyspace->rounds);
+    transfers_init(&keyspace->transfers, &keyspace->vnode, &keyspace->store_epochs,
+                   voter_hooks_of(keyspace));
+    page_gc_init(&keyspace->page_gc, &keyspace->vnode, &keyspace->coordinator, &keyspace->txn);
+    sweep_init(&keyspace->sweep, &keyspace->vnode, &keyspace->coordinator,
+               field_hooks_of(keyspace));
+    field_expiry_init(&keyspace->field_expiry, &keyspace->vnode, &keyspace->scheduler,
+                      sweep_room_callback(&keyspace->sweep));
+    flush_sweep_init(&keyspace->flush_sweep, &keyspace->sweep);
+    eviction_init(&keyspace->eviction, &keyspace->dataset, &keyspace->coordinator,
+                  &keyspace->scheduler);
+    anti_entropy_init(&keyspace->anti_entropy, &keyspace->vnode, &keyspace->transfers,
+                      &keyspace->sweep, &keyspace->coordinator);
+    disk_scan_init(&keyspace->disk_scan, &keyspace->vnode);
+    scrub_init(&keyspace->scrub, &keyspace->vnode, &keyspace->anti_entropy, &keyspace->disk_scan);
+    actor_gc_init(&keyspace->actor_gc, &keyspace->vnode, &keyspace->hints, &keyspace->scrub);
+    return keyspace;
 }
 
-void quorum_free(struct quorum *quorum)
+void keyspace_free(struct keyspace *keyspace)
 {
-    ASSERT(quorum->env.depth == 0);
-    timers_stop(quorum->env.background);
-    timers_stop(quorum->env.timers);
-    scrub_release(&quorum->scrub);
-    disk_scan_release(&quorum->disk_scan);
-    anti_entropy_release(&quorum->anti_entropy);
-    eviction_release(&quorum->eviction);
-    flush_sweep_release(&quorum->flush_sweep);
-    field_expiry_release(&quorum->field_expiry);
-    page_gc_release(&quorum->page_gc);
-    transfers_release(&quorum->transfers);
-    consumers_release(&quorum->consumers);
-    change_source_release(&quorum->change_source);
-    dbsize_release(&quorum->dbsize);
-    key_scans_release(&quorum->key_scans);
-    txn_scheduler_release(&quorum->scheduler);
-    txn_protocol_release(&quorum->txn);
-    coordinator_release(&quorum->coordinator);
-    hint_replay_release(&quorum->hints);
-    hints_release(&quorum->hints);
-    bulk_writes_release(&quorum->bulk_writes);
-    fence_release(&quorum->fence);
-    feed_consumer_release(&quorum->feed_consumer);
-    subscriber_release(&quorum->subscriber);
-    notifier_release(&quorum->notifier);
-    access_release(&quorum->access);
-    dataset_release(&quorum->dataset);
-    kept_flushes_release(&quorum->kept);
-    vnode_layer_release(&quorum->vnode);
-    uploads_release(&quorum->env);
-    env_release(&quorum->env);
-    mem_free(quorum);
+    ASSERT(keyspace->env.depth == 0);
+    timers_stop(keyspace->env.background);
+    timers_stop(keyspace->env.timers);
+    scrub_release(&keyspace->scrub);
+    disk_scan_release(&keyspace->disk_scan);
+    anti_entropy_release(&keyspace->anti_entropy);
+    eviction_release(&keyspace->eviction);
+    flush_sweep_release(&keyspace->flush_sweep);
+    field_expiry_release(&keyspace->field_expiry);
+    page_gc_release(&keyspace->page_gc);
+    transfers_release(&keyspace->transfers);
+    consumers_release(&keyspace->consumers);
+    change_source_release(&keyspace->change_source);
+    dbsize_release(&keyspace->dbsize);
+    key_scans_release(&keyspace->key_scans);
+    txn_scheduler_release(&keyspace->scheduler);
+    txn_protocol_release(&keyspace->txn);
+    coordinator_release(&keyspace->coordinator);
+    hint_replay_release(&keyspace->hints);
+    hints_release(&keyspace->hints);
+    bulk_writes_release(&keyspace->bulk_writes);
+    fence_release(&keyspace->fence);
+    feed_consumer_release(&keyspace->feed_consumer);
+    subscriber_release(&keyspace->subscriber);
+    notifier_release(&keyspace->notifier);
+    access_release(&keyspace->access);
+    dataset_release(&keyspace->dataset);
+    kept_flushes_release(&keyspace->kept);
+    vnode_layer_release(&keyspace->vnode);
+    uploads_release(&keyspace->env);
+    env_release(&keyspace->env);
+    mem_free(keyspace);
 }
 
-bool quorum_is_overdue(const struct quorum *quorum, uint64_t arrived_ns)
+bool keyspace_is_overdue(const struct keyspace *keyspace, uint64_t arrived_ns)
 {
-    return env_is_overdue(&quorum->env, arrived_ns);
+    return env_is_overdue(&keyspace->env, arrived_ns);
 }
 
-void quorum_on_cutoff(struct quorum *quorum, struct now now, const struct cutoff *cutoff)
+void keyspace_on_cutoff(struct keyspace *keyspace, struct now now, const struct cutoff *cutoff)
 {
-    env_enter(&quorum->env, now);
-    txn_scheduler_on_cutoff(&quorum->scheduler, cutoff);
-    env_leave(&quorum->env);
+    env_enter(&keyspace->env, now);
+    txn_scheduler_on_cutoff(&keyspace->scheduler, cutoff);
+    env_leave(&keyspace->env);
 }
 
-void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
+void keyspace_on_resume(struct keyspace *keyspace, struct now now, uint64_t paused_ns)
 {
-    ASSERT(quorum->env.depth == 0);
-    env_enter(&quorum->env, now);
-    env_on_resume(&quorum->env, paused_ns);
-    readiness_on_sleep(&quorum->vnode.readiness, paused_ns);
-    env_leave(&quorum->env);
+    ASSERT(keyspace->env.depth == 0);
+    env_enter(&keyspace->env, now);
+    env_on_resume(&keyspace->env, paused_ns);
+    readiness_on_sleep(&keyspace->vnode.readiness, paused_ns);
+    env_leave(&keyspace->env);
 }
 
-void quorum_observe_hlc(struct quorum *quorum, uint64_t hlc)
+void keyspace_observe_hlc(struct keyspace *keyspace, uint64_t hlc)
 {
-    hlc_observe(&quorum->env, hlc);
+    hlc_observe(&keyspace->env, hlc);
 }
 
-uint64_t quorum_sequence(const struct quorum *quorum)
+uint64_t keyspace_sequence(const struct keyspace *keyspace)
 {
-    return quorum->vnode.commit.sequence;
+    return keyspace->vnode.commit.sequence;
 }
 
-uint64_t quorum_next_publication(struct quorum *quorum)
+uint64_t keyspace_next_publication(struct keyspace *keyspace)
 {
-    return publication_id(quorum->env.options.self, hlc_next(&quorum->env, 0));
+    return publication_id(keyspace->env.options.self, hlc_next(&keyspace->env, 0));
 }
 
-void quorum_age_publications(struct quorum *quorum)
+void keyspace_age_publications(struct keyspace *keyspace)
 {
-    txn_voter_age_publications(&quorum->txn.voter);
+    txn_voter_age_publications(&keyspace->txn.voter);
 }
 
-uint64_t quorum_oldest_transaction_ns(const struct quorum *quorum)
+uint64_t keyspace_oldest_transaction_ns(const struct keyspace *keyspace)
 {
-    return txn_scheduler_oldest_ns(&quorum->scheduler);
+    return txn_scheduler_oldest_ns(&keyspace->scheduler);
 }
 
-uint64_t quorum_hlc(const struct quorum *quorum)
+uint64_t keyspace_hlc(const struct keyspace *keyspace)
 {
-    return quorum->env.hlc;
+    return keyspace->env.hlc;
 }
 
-bool quorum_idle(const struct quorum *quorum)
+bool keyspace_idle(const struct keyspace *keyspace)
 {
-    return quorum->env.requests_in_flight == 0 && txn_protocol_is_idle(&quorum->txn) &&
-           txn_scheduler_is_idle(&quorum->scheduler) && quorum->vnode.store.loads_count == 0 &&
-           quorum->vnode.commit.waiters_count == 0 && key_scans_is_idle(&quorum->key_scans) &&
-           dbsize_is_idle(&quorum->dbsize);
+    return keyspace->env.requests_in_flight == 0 && txn_protocol_is_idle(&keyspace->txn) &&
+           txn_scheduler_is_idle(&keyspace->scheduler) && keyspace->vnode.store.loads_count == 0 &&
+           keyspace->vnode.commit.waiters_count == 0 && key_scans_is_idle(&keyspace->key_scans) &&
+           dbsize_is_idle(&keyspace->dbsize);
 }
 
-const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition)
+const struct dotset *keyspace_dotset(const struct keyspace *keyspace, uint16_t partition)
 {
-    ASSERT(partition < quorum->env.options.partitions_count);
-    return &quorum->vnode.vnodes.partitions[partition].vector;
+    ASSERT(partition < keyspace->env.options.partitions_count);
+    return &keyspace->vnode.vnodes.partitions[partition].vector;
 }
 
-void quorum_serve(struct quorum *quorum, struct now now)
+void keyspace_serve(struct keyspace *keyspace, struct now now)
 {
-    env_enter(&quorum->env, now);
-    if (!quorum->env.serving) {
-        txn_protocol_serve(&quorum->txn);
-        checkpoint_serve(&quorum->vnode.checkpoint);
-        disk_scan_serve(&quorum->disk_scan);
+    env_enter(&keyspace->env, now);
+    if (!keyspace->env.serving) {
+        txn_protocol_serve(&keyspace->txn);
+        checkpoint_serve(&keyspace->vnode.checkpoint);
+        disk_scan_serve(&keyspace->disk_scan);
     }
-    env_serve(&quorum->env);
-    page_gc_serve(&quorum->page_gc);
-    hints_drop_corrupt(&quorum->hints);
-    for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
-        handoff_next(&quorum->transfers, (uint16_t)p);
-        health_on_start(&quorum->vnode.health, (uint16_t)p);
-        readiness_reset(&quorum->vnode.readiness, (uint16_t)p, false /* wait */);
+    env_serve(&keyspace->env);
+    page_gc_serve(&keyspace->page_gc);
+    hints_drop_corrupt(&keyspace->hints);
+    for (uint32_t p = 0; p < keyspace->env.options.partitions_count; p++) {
+        handoff_next(&keyspace->transfers, (uint16_t)p);
+        health_on_start(&keyspace->vnode.health, (uint16_t)p);
+        readiness_reset(&keyspace->vnode.readiness, (uint16_t)p, false /* wait */);
     }
-    anti_entropy_run_now(&quorum->anti_entropy);
-    eviction_wake(&quorum->eviction);
-    env_leave(&quorum->env);
+    anti_entropy_run_now(&keyspace->anti_entropy);
+    eviction_wake(&keyspace->eviction);
+    env_leave(&keyspace->env);
 }
 
-void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
+void keyspace_drain(struct keyspace *keyspace, struct now now, uint64_t until_ns)
 {
-    struct group_commit *commit = &quorum->vnode.commit;
+    struct group_commit *commit = &keyspace->vnode.commit;
 
-    env_enter(&quorum->env, now);
-    env_drain(&quorum->env, until_ns);
+    env_enter(&keyspace->env, now);
+    env_drain(&keyspace->env, until_ns);
     if (group_commit_is_deferred(commit, group_commit_newest(commit))) {
         group_commit_open(commit); /* The stop would wait for the end of the deferral. */
     }
-    txn_reservations_drain(&quorum->scheduler.reservations);
-    env_leave(&quorum->env);
+    txn_reservations_drain(&keyspace->scheduler.reservations);
+    env_leave(&keyspace->env);
 }
 
-void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err err,
-                    struct bytes record)
+void keyspace_on_read(struct keyspace *keyspace, struct now now, uint64_t id, enum err err,
+                      struct bytes record)
 {
-    env_enter(&quorum->env, now);
-    store_on_read(&quorum->vnode.store, id, err, record);
-    env_leave(&quorum->env);
+    env_enter(&keyspace->env, now);
+    store_on_read(&keyspace->vnode.store, id, err, record);
+    env_leave(&keyspace->env);
 }
 
-void quorum_on_scan(struct quorum *quorum, struct now now, uint64_t id, enum err err,
-                    const struct quorum_scanned *entries, size_t count, bool more)
+void keyspace_on_scan(struct keyspace *keyspace, struct now now, uint64_t id, enum err err,
+                      const struct quorum_scanned *entries, size_t count, bool more)
 {
-    ASSERT(quorum->env.depth == 0);
-    env_enter(&quorum->env, now);
-    range_scan_on_result(&quorum->env, id, err, entries, count, more);
-    env_leave(&quorum->env);
+    ASSERT(keyspace->env.depth == 0);
+    env_enter(&keyspace->env, now);
+    range_scan_on_result(&keyspace->env, id, err, entries, count, more);
+    env_leave(&keyspace->env);
 }
 
-void quorum_put_meta(struct quorum *quorum, struct bytes name, const struct bytes *value)
+void keyspace_put_meta(struct keyspace *keyspace, struct bytes name, const struct bytes *value)
 {
     ASSERT(name.size > 0);
-    group_commit_put_meta(&quorum->vnode.commit, name, value);
+    group_commit_put_meta(&keyspace->vnode.commit, name, value);
 }
 
-void quorum_query(struct quorum *quorum, struct now now, const struct cluster_query *query)
+void keyspace_query(struct keyspace *keyspace, struct now now, const struct cluster_query *query)
 {
-    ASSERT(quorum->env.serving || query->kind == CLUSTER_QUERY_TRANSACTION);
-    env_enter(&quorum->env, now);
-    uint64_t outer = tracer_enter(&quorum->env.tracer, query->span);
+    ASSERT(keyspace->env.serving || query->kind == CLUSTER_QUERY_TRANSACTION);
+    env_enter(&keyspace->env, now);
+    uint64_t outer = tracer_enter(&keyspace->env.tracer, query->span);
     switch (query->kind) {
     case CLUSTER_QUERY_OPERATION:
         if (query->op->wants_access) {
-            access_flush(&quorum->access);
+            access_flush(&keyspace->access);
         }
-        txn_scheduler_start_op(&quorum->scheduler, query->op, query->waiter);
+        txn_scheduler_start_op(&keyspace->scheduler, query->op, query->waiter);
         break;
     case CLUSTER_QUERY_TRANSACTION:
-        txn_scheduler_start(&quorum->scheduler, query->transaction, query->waiter);
+        txn_scheduler_start(&keyspace->scheduler, query->transaction, query->waiter);
         break;
     case CLUSTER_QUERY_LIST:
-        key_scan_start(&quorum->key_scans, query->list, query->waiter);
+        key_scan_start(&keyspace->key_scans, query->list, query->waiter);
         break;
     case CLUSTER_QUERY_FLUSHED:
-        kept_flushes_on_request(&quorum->kept, query->flushed, query->waiter);
+        kept_flushes_on_request(&keyspace->kept, query->flushed, query->waiter);
         break;
     case CLUSTER_QUERY_COUNT:
-        dbsize_start(&quorum->dbsize, query->count, query->waiter);
+        dbsize_start(&keyspace->dbsize, query->count, query->waiter);
         break;
     case CLUSTER_QUERY_CHANGES:
-        consumers_start(&quorum->consumers, query->changes, query->waiter);
+        consumers_start(&keyspace->consumers, query->changes, query->waiter);
         break;
     case CLUSTER_QUERY_LOG:
-        log_archive_list(&quorum->vnode.vnodes, query->log, query->waiter);
+        log_archive_list(&keyspace->vnode.vnodes, query->log, query->waiter);
         break;
     default:
         ASSERT(false);
     }
-    tracer_leave(&quorum->env.tracer, outer);
-    env_leave(&quorum->env);
+    tracer_leave(&keyspace->env.tracer, outer);
+    env_leave(&keyspace->env);
 }
 
-bool quorum_subscribe(struct quorum *quorum, struct now now, struct bytes key)
+bool keyspace_subscribe(struct keyspace *keyspace, struct now now, struct bytes key)
 {
-    env_set_now(&quorum->env, now);
-    return subscriber_add(&quorum->subscriber, key);
+    env_set_now(&keyspace->env, now);
+    return subscriber_add(&keyspace->subscriber, key);
 }
 
-void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key)
+void keyspace_unsubscribe(struct keyspace *keyspace, struct now now, struct bytes key)
 {
-    env_enter(&quorum->env, now);
-    subscriber_remove(&quorum->subscriber, key);
-    env_leave(&quorum->env);
+    env_enter(&keyspace->env, now);
+    subscriber_remove(&keyspace->subscriber, key);
+    env_leave(&keyspace->env);
 }
 
-struct feed_consumer *quorum_feed_consumer(struct quorum *quorum, struct now now)
+struct feed_consumer *keyspace_feed_consumer(struct keyspace *keyspace, struct now now)
 {
-    env_set_now(&quorum->env, now);
-    return &quorum->feed_consumer;
+    env_set_now(&keyspace->env, now);
+    return &keyspace->feed_consumer;
 }
 
-struct tracer *quorum_tracer(struct quorum *quorum)
+struct tracer *keyspace_tracer(struct keyspace *keyspace)
 {
-    return &quorum->env.tracer;
+    return &keyspace->env.tracer;
 }
 
-bool quorum_batch_is_open(const struct quorum *quorum)
+bool keyspace_batch_is_open(const struct keyspace *keyspace)
 {
-    return group_commit_is_open(&quorum->vnode.commit);
+    return group_commit_is_open(&keyspace->vnode.commit);
 }
 
-void quorum_erase_journal(struct quorum *quorum)
+void keyspace_erase_journal(struct keyspace *keyspace)
 {
-    checkpoint_erase_journal(&quorum->vnode.checkpoint);
+    checkpoint_erase_journal(&keyspace->vnode.checkpoint);
 }
 
-void quorum_require_sync(struct quorum *quorum)
+void keyspace_require_sync(struct keyspace *keyspace)
 {
-    group_commit_require_sync(&quorum->vnode.commit);
+    group_commit_require_sync(&keyspace->vnode.commit);
 }
 
-bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence)
+bool keyspace_must_sync(const struct keyspace *keyspace, uint64_t sequence)
 {
-    return quorum->vnode.commit.must_sync == sequence;
+    return keyspace->vnode.commit.must_sync == sequence;
 }
 
-bool quorum_is_deferred(const struct quorum *quorum, uint64_t sequence)
+bool keyspace_is_deferred(const struct keyspace *keyspace, uint64_t sequence)
 {
-    return group_commit_is_deferred(&quorum->vnode.commit, sequence);
+    return group_commit_is_deferred(&keyspace->vnode.commit, sequence);
 }
 
-uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
+uint64_t keyspace_close_batch(struct keyspace *keyspace, struct now now)
 {
-    env_set_now(&quorum->env, now);
+    env_set_now(&keyspace->env, now);
     /* These records only describe the batch, so they do not make it more urgent. */
-    bool defers = group_commit_defer(&quorum->vnode.commit, true);
-    txn_log_on_batch_end(&quorum->txn.voter.entries.log);
-    disk_scan_on_batch_end(&quorum->disk_scan);
-    checkpoint_on_batch_end(&quorum->vnode.checkpoint);
-    (void)group_commit_defer(&quorum->vnode.commit, defers);
-    uint64_t sequence = group_commit_close(&quorum->vnode.commit);
-    ASSERT(!group_commit_is_open(&quorum->vnode.commit));
-    ASSERT(sequence < quorum->vnode.commit.sequence);
+    bool defers = group_commit_defer(&keyspace->vnode.commit, true);
+    txn_log_on_batch_end(&keyspace->txn.voter.entries.log);
+    disk_scan_on_batch_end(&keyspace->disk_scan);
+    checkpoint_on_batch_end(&keyspace->vnode.checkpoint);
+    (void)group_commit_defer(&keyspace->vnode.commit, defers);
+    uint64_t sequence = group_commit_close(&keyspace->vnode.commit);
+    ASSERT(!group_commit_is_open(&keyspace->vnode.commit));
+    ASSERT(sequence < keyspace->vnode.commit.sequence);
     return sequence;
 }
 
-void quorum_on_durable(struct quorum *quorum, struct now now, uint64_t sequence)
+void keyspace_on_durable(struct keyspace *keyspace, struct now now, uint64_t sequence)
 {
-    ASSERT(sequence < quorum->vnode.commit.sequence);
-    if (sequence <= quorum->vnode.commit.durable) {
-        env_set_now(&quorum->env, now);
+    ASSERT(sequence < keyspace->vnode.commit.sequence);
+    if (sequence <= keyspace->vnode.commit.durable) {
+        env_set_now(&keyspace->env, now);
         return;
     }
-    env_enter(&quorum->env, now);
-    group_commit_on_durable(&quorum->vnode.commit, sequence);
-    transfers_on_durable(&quorum->transfers);
-    env_leave(&quorum->env);
+    env_enter(&keyspace->env, now);
+    group_commit_on_durable(&keyspace->vnode.commit, sequence);
+    transfers_on_durable(&keyspace->transfers);
+    env_leave(&keyspace->env);
 }
 
-void quorum_on_options_changed(struct quorum *quorum, struct now now, const struct options *old)
+void keyspace_on_options_changed(struct keyspace *keyspace, struct now now,
+                                 const struct options *old)
 {
-    const struct options *config = quorum->env.config;
+    const struct options *config = keyspace->env.config;
 
-    if (!quorum->env.serving) {
+    if (!keyspace->env.serving) {
         return;
     }
-    env_enter(&quorum->env, now);
+    env_enter(&keyspace->env, now);
     if (config->scrub_bytes_per_second != old->scrub_bytes_per_second) {
-        disk_scan_wake(&quorum->disk_scan);
+        disk_scan_wake(&keyspace->disk_scan);
     }
     if (config->anti_entropy_interval_ms != old->anti_entropy_interval_ms) {
-        anti_entropy_run_now(&quorum->anti_entropy);
+        anti_entropy_run_now(&keyspace->anti_entropy);
     }
-    hint_on_options_changed(&quorum->hints);
-    eviction_wake(&quorum->eviction);
-    env_leave(&quorum->env);
+    hint_on_options_changed(&keyspace->hints);
+    eviction_wake(&keyspace->eviction);
+    env_leave(&keyspace->env);
 }
 
-void quorum_note_small_request(struct quorum *quorum)
+void keyspace_note_small_request(struct keyspace *keyspace)
 {
-    throttle_on_small_request(&quorum->env);
+    throttle_on_small_request(&keyspace->env);
 }
 
-void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall)
+void keyspace_set_write_stall(struct keyspace *keyspace, enum write_stall write_stall)
 {
-    write_stall_set(&quorum->env, write_stall);
+    write_stall_set(&keyspace->env, write_stall);
 }
 
-void quorum_set_disk_free(struct quorum *quorum, struct now now, uint64_t free_bytes)
+void keyspace_set_disk_free(struct keyspace *keyspace, struct now now, uint64_t free_bytes)
 {
-    env_set_now(&quorum->env, now);
-    kept_flushes_on_disk(&quorum->kept, free_bytes);
-    size_limits_on_disk(&quorum->eviction.limits, free_bytes);
-    eviction_wake(&quorum->eviction);
+    env_set_now(&keyspace->env, now);
+    kept_flushes_on_disk(&keyspace->kept, free_bytes);
+    size_limits_on_disk(&keyspace->eviction.limits, free_bytes);
+    eviction_wake(&keyspace->eviction);
 }
 
-bool quorum_expects_space(struct quorum *quorum)
+bool keyspace_expects_space(struct keyspace *keyspace)
 {
-    return size_limits_expect_space(&quorum->eviction.limits);
+    return size_limits_expect_space(&keyspace->eviction.limits);
 }
 
-bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database)
+bool keyspace_is_out_of_memory(struct keyspace *keyspace, uint8_t database)
 {
-    return size_limits_refuse(&quorum->eviction.limits, database);
+    return size_limits_refuse(&keyspace->eviction.limits, database);
 }
 
-bool quorum_is_near_refusal(struct quorum *quorum, uint64_t bytes)
+bool keyspace_is_near_refusal(struct keyspace *keyspace, uint64_t bytes)
 {
-    return size_limits_are_near_refusal(&quorum->eviction.limits, bytes);
+    return size_limits_are_near_refusal(&keyspace->eviction.limits, bytes);
 }
 
-bool quorum_evicts_for_disk(const struct quorum *quorum, uint16_t member)
+bool keyspace_evicts_for_disk(const struct keyspace *keyspace, uint16_t member)
 {
-    return dataset_evicts_for_disk(&quorum->dataset, member);
+    return dataset_evicts_for_disk(&keyspace->dataset, member);
 }
 
-bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database, uint64_t bytes,
-                        uint64_t running_bytes)
+bool keyspace_admit_write(struct keyspace *keyspace, struct now now, uint8_t database,
+                          uint64_t bytes, uint64_t running_bytes)
 {
-    env_set_now(&quorum->env, now);
-    return size_limits_admit(&quorum->eviction.limits, database, bytes, running_bytes);
+    env_set_now(&keyspace->env, now);
+    return size_limits_admit(&keyspace->eviction.limits, database, bytes, running_bytes);
 }
 
-void quorum_touch(struct quorum *quorum, struct now now, struct key_use use)
+void keyspace_touch(struct keyspace *keyspace, struct now now, struct key_use use)
 {
-    env_set_now(&quorum->env, now);
-    access_touch(&quorum->access, use);
+    env_set_now(&keyspace->env, now);
+    access_touch(&keyspace->access, use);
 }
 
-struct key_access quorum_access(struct quorum *quorum, struct now now, struct bytes key,
-                                int64_t written_ms)
+struct key_access keyspace_access(struct keyspace *keyspace, struct now now, struct bytes key,
+                                  int64_t written_ms)
 {
-    env_set_now(&quorum->env, now);
-    return access_of(&quorum->access, key, written_ms);
+    env_set_now(&keyspace->env, now);
+    return access_of(&keyspace->access, key, written_ms);
 }
 
-void quorum_set_cache_bytes(struct quorum *quorum, uint64_t bytes)
+void keyspace_set_cache_bytes(struct keyspace *keyspace, uint64_t bytes)
 {
-    cache_set_limit(&quorum->vnode.store.cache, bytes);
+    cache_set_limit(&keyspace->vnode.store.cache, bytes);
 }
 
-uint64_t *quorum_shrinkage(struct quorum *quorum)
+uint64_t *keyspace_shrinkage(struct keyspace *keyspace)
 {
-    return quorum->vnode.store.shrinkage;
+    return keyspace->vnode.store.shrinkage;
 }
 
-void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t common_ms)
+void keyspace_observe_wall_clock(struct keyspace *keyspace, struct now now, int64_t common_ms)
 {
-    env_set_now(&quorum->env, now);
-    wall_clock_observe(&quorum->env, common_ms);
+    env_set_now(&keyspace->env, now);
+    wall_clock_observe(&keyspace->env, common_ms);
 }
 
-void quorum_start_wall_clock(struct quorum *quorum, struct now now, int64_t stored_ms)
+void keyspace_start_wall_clock(struct keyspace *keyspace, struct now now, int64_t stored_ms)
 {
-    env_set_now(&quorum->env, now);
-    wall_clock_start(&quorum->env, stored_ms);
+    env_set_now(&keyspace->env, now);
+    wall_clock_start(&keyspace->env, stored_ms);
 }
 
-void quorum_confirm_wall_clock(struct quorum *quorum, struct now now, int64_t confirmed_ms)
+void keyspace_confirm_wall_clock(struct keyspace *keyspace, struct now now, int64_t confirmed_ms)
 {
-    env_set_now(&quorum->env, now);
-    wall_clock_confirm(&quorum->env, confirmed_ms);
+    env_set_now(&keyspace->env, now);
+    wall_clock_confirm(&keyspace->env, confirmed_ms);
 }
 
-int64_t quorum_confirmed_time_ms(struct quorum *quorum, struct now now)
+int64_t keyspace_confirmed_time_ms(struct keyspace *keyspace, struct now now)
 {
-    env_set_now(&quorum->env, now);
-    return wall_clock_confirmed_ms(&quorum->env);
+    env_set_now(&keyspace->env, now);
+    return wall_clock_confirmed_ms(&keyspace->env);
 }
 
-uint32_t quorum_suspect_waits(const struct quorum *quorum)
+uint32_t keyspace_suspect_waits(const struct keyspace *keyspace)
 {
-    return coordinator_suspect_waits(&quorum->coordinator);
+    return coordinator_suspect_waits(&keyspace->coordinator);
 }

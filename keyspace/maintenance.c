@@ -7,101 +7,102 @@
 #include "quorum/scrub/compare.h"
 #include "quorum/vnode/vnodes.h"
 
-unsigned quorum_actors_max(const struct quorum *quorum)
+unsigned keyspace_actors_max(const struct keyspace *keyspace)
 {
-    return vnodes_actors_max(&quorum->vnode.vnodes);
+    return vnodes_actors_max(&keyspace->vnode.vnodes);
 }
 
-unsigned quorum_closed_generation(const struct quorum *quorum)
+unsigned keyspace_closed_generation(const struct keyspace *keyspace)
 {
-    return vnodes_closed_generation(&quorum->vnode.vnodes);
+    return vnodes_closed_generation(&keyspace->vnode.vnodes);
 }
 
-bool quorum_actor_gc_is_ready(struct quorum *quorum, struct now now, unsigned generation)
+bool keyspace_actor_gc_is_ready(struct keyspace *keyspace, struct now now, unsigned generation)
 {
-    env_set_now(&quorum->env, now);
-    return actor_gc_is_ready(&quorum->actor_gc, generation);
+    env_set_now(&keyspace->env, now);
+    return actor_gc_is_ready(&keyspace->actor_gc, generation);
 }
 
-void quorum_set_actor_fence(struct quorum *quorum, unsigned generation)
+void keyspace_set_actor_fence(struct keyspace *keyspace, unsigned generation)
 {
-    actor_fence_set(&quorum->fence, generation);
+    actor_fence_set(&keyspace->fence, generation);
 }
 
-bool quorum_actor_fence_was_hit(const struct quorum *quorum)
+bool keyspace_actor_fence_was_hit(const struct keyspace *keyspace)
 {
-    return actor_fence_was_hit(&quorum->fence);
+    return actor_fence_was_hit(&keyspace->fence);
 }
 
-void quorum_close_generation(struct quorum *quorum, uint16_t index, unsigned generation)
+void keyspace_close_generation(struct keyspace *keyspace, uint16_t index, unsigned generation)
 {
-    ASSERT(index < quorum->env.options.partitions_count);
-    env_enter(&quorum->env, quorum->env.now);
-    vnode_close_generation(&quorum->vnode.vnodes, index, generation);
-    env_leave(&quorum->env);
+    ASSERT(index < keyspace->env.options.partitions_count);
+    env_enter(&keyspace->env, keyspace->env.now);
+    vnode_close_generation(&keyspace->vnode.vnodes, index, generation);
+    env_leave(&keyspace->env);
 }
 
-void quorum_verify(struct quorum *quorum, struct now now, uint32_t first, uint32_t last,
-                   struct verify_result *out)
+void keyspace_verify(struct keyspace *keyspace, struct now now, uint32_t first, uint32_t last,
+                     struct verify_result *out)
 {
-    env_set_now(&quorum->env, now);
-    scrub_verify(&quorum->scrub, first, last, out);
+    env_set_now(&keyspace->env, now);
+    scrub_verify(&keyspace->scrub, first, last, out);
 }
 
-uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uint16_t last)
+uint32_t keyspace_scrub(struct keyspace *keyspace, struct now now, uint16_t first, uint16_t last)
 {
     ASSERT(first <= last);
-    ASSERT(last < quorum->env.options.partitions_count);
-    env_set_now(&quorum->env, now);
-    return disk_scan_request_range(&quorum->disk_scan, first, last);
+    ASSERT(last < keyspace->env.options.partitions_count);
+    env_set_now(&keyspace->env, now);
+    return disk_scan_request_range(&keyspace->disk_scan, first, last);
 }
 
-void quorum_on_corrupt_file(struct quorum *quorum, struct now now)
+void keyspace_on_corrupt_file(struct keyspace *keyspace, struct now now)
 {
-    env_enter(&quorum->env, now);
-    disk_scan_on_corrupt_file(&quorum->disk_scan);
-    env_leave(&quorum->env);
+    env_enter(&keyspace->env, now);
+    disk_scan_on_corrupt_file(&keyspace->disk_scan);
+    env_leave(&keyspace->env);
 }
 
-bool quorum_has_corrupt_file(const struct quorum *quorum)
+bool keyspace_has_corrupt_file(const struct keyspace *keyspace)
 {
-    return quorum->vnode.health.file_corrupt;
+    return keyspace->vnode.health.file_corrupt;
 }
 
-unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
-                             struct large_key out[LARGEST_KEYS_MAX])
+unsigned keyspace_largest_keys(const struct keyspace *keyspace, uint8_t database,
+                               struct large_key out[LARGEST_KEYS_MAX])
 {
-    return disk_scan_largest(&quorum->disk_scan, database, out);
+    return disk_scan_largest(&keyspace->disk_scan, database, out);
 }
 
-void quorum_visit_flushes(const struct quorum *quorum,
-                          void (*visit)(void *context, const struct kept_flush *flush),
-                          void *context)
+void keyspace_visit_flushes(const struct keyspace *keyspace,
+                            void (*visit)(void *context, const struct kept_flush *flush),
+                            void *context)
 {
-    kept_flushes_visit(&quorum->kept, visit, context);
+    kept_flushes_visit(&keyspace->kept, visit, context);
 }
 
-bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition)
+bool keyspace_rebuild(struct keyspace *keyspace, struct now now, uint16_t partition)
 {
-    ASSERT(partition < quorum->env.options.partitions_count);
-    env_enter(&quorum->env, now);
-    bool result = rebuild_request(&quorum->scrub, partition);
-    env_leave(&quorum->env);
+    ASSERT(partition < keyspace->env.options.partitions_count);
+    env_enter(&keyspace->env, now);
+    bool result = rebuild_request(&keyspace->scrub, partition);
+    env_leave(&keyspace->env);
     return result;
 }
 
-void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8_t cluster_id[16],
-                              uint8_t feature_level, struct buf *out)
+void keyspace_describe_snapshot(struct keyspace *keyspace, struct now now,
+                                const uint8_t cluster_id[16], uint8_t feature_level,
+                                struct buf *out)
 {
-    env_set_now(&quorum->env, now);
-    snapshot_description_encode(&quorum->txn.voter, cluster_id, feature_level, out);
+    env_set_now(&keyspace->env, now);
+    snapshot_description_encode(&keyspace->txn.voter, cluster_id, feature_level, out);
 }
 
-uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,
-                                      struct throttle_stream *stream, uint32_t units_max,
-                                      uint64_t *retry_ns)
+uint32_t keyspace_begin_background_step(struct keyspace *keyspace, struct now now,
+                                        struct throttle_stream *stream, uint32_t units_max,
+                                        uint64_t *retry_ns)
 {
-    struct env *env = &quorum->env;
+    struct env *env = &keyspace->env;
     uint32_t units = 0;
 
     env_enter(env, now);
@@ -113,10 +114,10 @@ uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,
     return units;
 }
 
-void quorum_end_background_step(struct quorum *quorum, struct now now,
-                                struct throttle_stream *stream, uint64_t began_ns, uint64_t units)
+void keyspace_end_background_step(struct keyspace *keyspace, struct now now,
+                                  struct throttle_stream *stream, uint64_t began_ns, uint64_t units)
 {
-    env_set_now(&quorum->env, now);
+    env_set_now(&keyspace->env, now);
     throttle_end(stream, units);
-    throttle_charge(&quorum->env, began_ns);
+    throttle_charge(&keyspace->env, began_ns);
 }

@@ -10,53 +10,55 @@
 
 struct kept_flush;
 
-struct quorum;
+struct keyspace;
 struct throttle_stream;
 
 /* Return the largest number of actors in the dot set of any partition. */
-unsigned quorum_actors_max(const struct quorum *quorum);
+unsigned keyspace_actors_max(const struct keyspace *keyspace);
 /* Return the latest generation that was closed in any partition on this node. */
-unsigned quorum_closed_generation(const struct quorum *quorum);
+unsigned keyspace_closed_generation(const struct keyspace *keyspace);
 /* Return true if, as far as this node knows, every replica has all dots of the actors older than
  * `generation`. Otherwise schedule the replica comparisons that are still needed. */
-bool quorum_actor_gc_is_ready(struct quorum *quorum, struct now now, unsigned generation);
+bool keyspace_actor_gc_is_ready(struct keyspace *keyspace, struct now now, unsigned generation);
 /* Reject new dots of actors older than `generation`, until the next call. 0 accepts all dots. */
-void quorum_set_actor_fence(struct quorum *quorum, unsigned generation);
+void keyspace_set_actor_fence(struct keyspace *keyspace, unsigned generation);
 /* Return true if the actor fence has rejected a dot since it was set. */
-bool quorum_actor_fence_was_hit(const struct quorum *quorum);
+bool keyspace_actor_fence_was_hit(const struct keyspace *keyspace);
 /* Treat every dot of the actors older than `generation` as known in partition `index`. All members
- * must have set the actor fence. Call this before the partition's next quorum_set_replicas. */
-void quorum_close_generation(struct quorum *quorum, uint16_t index, unsigned generation);
+ * must have set the actor fence. Call this before the partition's next keyspace_set_replicas. */
+void keyspace_close_generation(struct keyspace *keyspace, uint16_t index, unsigned generation);
 /* Report the latest comparison results for slots `first` to `last` inclusive, and schedule a new
  * comparison. A later call returns the newer results. */
-void quorum_verify(struct quorum *quorum, struct now now, uint32_t first, uint32_t last,
-                   struct verify_result *out);
+void keyspace_verify(struct keyspace *keyspace, struct now now, uint32_t first, uint32_t last,
+                     struct verify_result *out);
 /* Schedule partitions `first` to `last` inclusive to be scrubbed next. Return how many of them this
  * node replicates. */
-uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uint16_t last);
+uint32_t keyspace_scrub(struct keyspace *keyspace, struct now now, uint16_t first, uint16_t last);
 /* Note that the storage engine has met a corrupt file. Further calls have no effect. */
-void quorum_on_corrupt_file(struct quorum *quorum, struct now now);
+void keyspace_on_corrupt_file(struct keyspace *keyspace, struct now now);
 /* Return true if this process has found a corrupt file in its store. */
-bool quorum_has_corrupt_file(const struct quorum *quorum);
+bool keyspace_has_corrupt_file(const struct keyspace *keyspace);
 /* Return the largest keys of a database that this node has scrubbed, as largest_list does. */
-unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
-                             struct large_key out[LARGEST_KEYS_MAX]);
+unsigned keyspace_largest_keys(const struct keyspace *keyspace, uint8_t database,
+                               struct large_key out[LARGEST_KEYS_MAX]);
 /* Visit what this node keeps of flushes, as kept_flushes_visit does. */
-void quorum_visit_flushes(const struct quorum *quorum,
-                          void (*visit)(void *context, const struct kept_flush *flush),
-                          void *context);
+void keyspace_visit_flushes(const struct keyspace *keyspace,
+                            void (*visit)(void *context, const struct kept_flush *flush),
+                            void *context);
 /* Mark this node's copy of a partition for rebuild, even if it looks intact. See rebuild_request in
  * scrub/compare.h for the result. */
-bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition);
+bool keyspace_rebuild(struct keyspace *keyspace, struct now now, uint16_t partition);
 /* Append the description of a snapshot of the store (keyspace/snapshot/description.h). The open
  * batch must be empty. */
-void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8_t cluster_id[16],
-                              uint8_t feature_level, struct buf *out);
+void keyspace_describe_snapshot(struct keyspace *keyspace, struct now now,
+                                const uint8_t cluster_id[16], uint8_t feature_level,
+                                struct buf *out);
 /* Begin a step of background work in `stream`, and return the units that it should have, from 1 to
  * `units_max`. Return 0 and set `*retry_ns` if it has to wait (env/throttle.h). */
-uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,
-                                      struct throttle_stream *stream, uint32_t units_max,
-                                      uint64_t *retry_ns);
+uint32_t keyspace_begin_background_step(struct keyspace *keyspace, struct now now,
+                                        struct throttle_stream *stream, uint32_t units_max,
+                                        uint64_t *retry_ns);
 /* End a step of `stream` that began at `began_ns` and has had `units`. */
-void quorum_end_background_step(struct quorum *quorum, struct now now,
-                                struct throttle_stream *stream, uint64_t began_ns, uint64_t units);
+void keyspace_end_background_step(struct keyspace *keyspace, struct now now,
+                                  struct throttle_stream *stream, uint64_t began_ns,
+                                  uint64_t units);

@@ -1,5 +1,5 @@
-/* keyspace/modules.h - struct quorum: owns all modules. Only the files directly in quorum/ include
- * this header.
+/* keyspace/modules.h - struct keyspace: owns all modules. Only the files directly in quorum/
+ * include this header.
  *
  * The modules are listed from the lowest to the highest. Each has pointers to lower ones only. */
 #pragma once
@@ -35,7 +35,7 @@
 #include "txn/commit/protocol.h"
 #include "txn/scheduler/scheduler.h"
 
-struct quorum {
+struct keyspace {
     struct env env;
     struct vnode_layer vnode;
     struct kept_flushes kept;

@@ -27,86 +27,88 @@ static bool is_keyed(const struct message *message)
            message->type == MESSAGE_REPAIR;
 }
 
-static const struct vnode *partition_at(const struct quorum *quorum, uint16_t partition)
+static const struct vnode *partition_at(const struct keyspace *keyspace, uint16_t partition)
 {
     /* The message is not validated yet. */
-    bool known = partition < quorum->env.options.partitions_count;
+    bool known = partition < keyspace->env.options.partitions_count;
 
-    return &quorum->vnode.vnodes.partitions[known ? partition : 0];
+    return &keyspace->vnode.vnodes.partitions[known ? partition : 0];
 }
 
 /* Prefetch the requests that one message acknowledges: first the map slots, then the requests. */
-static void prefetch_acks(const struct quorum *quorum, const struct message_acks *acks)
+static void prefetch_acks(const struct keyspace *keyspace, const struct message_acks *acks)
 {
     uint32_t count = MIN(acks->ids_count, (uint32_t)ACKS_PREFETCH_MAX);
 
     for (uint32_t i = 0; i < count; i++) {
-        map_prefetch(&quorum->env.pending.by_id, acks->ids[i]);
+        map_prefetch(&keyspace->env.pending.by_id, acks->ids[i]);
     }
     for (uint32_t i = 0; i < count; i++) {
-        mem_prefetch(map_get(&quorum->env.pending.by_id, acks->ids[i]), sizeof(struct request));
+        mem_prefetch(map_get(&keyspace->env.pending.by_id, acks->ids[i]), sizeof(struct request));
     }
 }
 
 /* Pass 1: prefetch the hash table slots and the vnode. */
-static void pass_slots(const struct quorum *quorum, const struct message *message,
+static void pass_slots(const struct keyspace *keyspace, const struct message *message,
                        struct prefetch *prefetch)
 {
     if (is_keyed(message)) {
-        prefetch->hash = cache_hash(&quorum->vnode.store.cache, message->key);
-        prefetch->partition = partition_at(quorum, message->partition);
-        cache_prefetch_slot(&quorum->vnode.store.cache, prefetch->hash);
+        prefetch->hash = cache_hash(&keyspace->vnode.store.cache, message->key);
+        prefetch->partition = partition_at(keyspace, message->partition);
+        cache_prefetch_slot(&keyspace->vnode.store.cache, prefetch->hash);
         mem_prefetch(prefetch->partition, offsetof(struct vnode, reports));
     } else if (message->type == MESSAGE_READ_RESPONSE) {
-        map_prefetch(&quorum->env.pending.by_id, message->request);
+        map_prefetch(&keyspace->env.pending.by_id, message->request);
     }
 }
 
 /* Pass 2: prefetch what the slots and the vnode point to. */
-static void pass_entries(const struct quorum *quorum, const struct message *message,
+static void pass_entries(const struct keyspace *keyspace, const struct message *message,
                          struct prefetch *prefetch)
 {
     if (is_keyed(message)) {
-        cache_prefetch_entry(&quorum->vnode.store.cache, prefetch->hash);
+        cache_prefetch_entry(&keyspace->vnode.store.cache, prefetch->hash);
         mem_prefetch(prefetch->partition->vector.intervals, 64);
         if (message->type == MESSAGE_WRITE) {
             buf_prefetch(&prefetch->partition->log.entries);
-            summary_prefetch(&quorum->vnode.summary, message->key);
+            summary_prefetch(&keyspace->vnode.summary, message->key);
         }
     } else if (message->type == MESSAGE_READ_RESPONSE) {
-        mem_prefetch(map_get(&quorum->env.pending.by_id, message->request), sizeof(struct request));
+        mem_prefetch(map_get(&keyspace->env.pending.by_id, message->request),
+                     sizeof(struct request));
     }
 }
 
 /* Pass 3: prefetch the cache slot of a read response's key, which its request will use next. */
-static void pass_request_slots(const struct quorum *quorum, const struct message *message,
+static void pass_request_slots(const struct keyspace *keyspace, const struct message *message,
                                struct prefetch *prefetch)
 {
     if (message->type == MESSAGE_READ_RESPONSE) {
-        prefetch->request = request_find(&quorum->coordinator, message->request);
+        prefetch->request = request_find(&keyspace->coordinator, message->request);
     }
     if (prefetch->request != NULL) {
-        prefetch->partition = partition_at(quorum, prefetch->request->partition);
-        cache_prefetch_slot(&quorum->vnode.store.cache, prefetch->request->key_hash);
+        prefetch->partition = partition_at(keyspace, prefetch->request->partition);
+        cache_prefetch_slot(&keyspace->vnode.store.cache, prefetch->request->key_hash);
         mem_prefetch(prefetch->request->op.key.data, REQUEST_HEAD_SIZE);
         mem_prefetch(prefetch->partition, offsetof(struct vnode, reports));
     }
 }
 
 /* Pass 4: prefetch the cache entry of a read response's key. */
-static void pass_request_entries(const struct quorum *quorum, const struct prefetch *prefetch)
+static void pass_request_entries(const struct keyspace *keyspace, const struct prefetch *prefetch)
 {
     if (prefetch->request != NULL) {
-        cache_prefetch_entry(&quorum->vnode.store.cache, prefetch->request->key_hash);
+        cache_prefetch_entry(&keyspace->vnode.store.cache, prefetch->request->key_hash);
         mem_prefetch(prefetch->partition->vector.intervals, 64);
         if (op_is_write(prefetch->request->op.kind)) {
             buf_prefetch(&prefetch->partition->log.entries);
-            summary_prefetch(&quorum->vnode.summary, prefetch->request->op.key);
+            summary_prefetch(&keyspace->vnode.summary, prefetch->request->op.key);
         }
     }
 }
 
-void quorum_prefetch(const struct quorum *quorum, const struct message *messages, size_t count)
+void keyspace_prefetch(const struct keyspace *keyspace, const struct message *messages,
+                       size_t count)
 {
     ASSERT(count <= QUORUM_PREFETCH_MAX);
     if (count < 2) {
@@ -114,18 +116,18 @@ void quorum_prefetch(const struct quorum *quorum, const struct message *messages
     }
     struct prefetch prefetch[QUORUM_PREFETCH_MAX] = {0};
     for (size_t i = 0; i < count; i++) {
-        pass_slots(quorum, &messages[i], &prefetch[i]);
+        pass_slots(keyspace, &messages[i], &prefetch[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        pass_entries(quorum, &messages[i], &prefetch[i]);
+        pass_entries(keyspace, &messages[i], &prefetch[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        pass_request_slots(quorum, &messages[i], &prefetch[i]);
+        pass_request_slots(keyspace, &messages[i], &prefetch[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        pass_request_entries(quorum, &prefetch[i]);
+        pass_request_entries(keyspace, &prefetch[i]);
         if (messages[i].type == MESSAGE_ACKS) {
-            prefetch_acks(quorum, &messages[i].acks);
+            prefetch_acks(keyspace, &messages[i].acks);
         }
     }
 }

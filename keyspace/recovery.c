@@ -1,4 +1,5 @@
-/* keyspace/recovery.c - restores the quorum from the disk before it serves, and declares data loss.
+/* keyspace/recovery.c - restores the keyspace from the disk before it serves, and declares data
+ * loss.
  */
 #include "keyspace/recovery.h"
 
@@ -11,206 +12,210 @@
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
-enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition, struct bytes value)
+enum err keyspace_recover_checkpoint(struct keyspace *keyspace, uint16_t partition,
+                                     struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return vnode_recover_checkpoint(&quorum->vnode.vnodes, partition, value);
+    ASSERT(!keyspace->env.serving);
+    return vnode_recover_checkpoint(&keyspace->vnode.vnodes, partition, value);
 }
 
-enum err quorum_recover_pins(struct quorum *quorum, struct bytes number, struct bytes value)
+enum err keyspace_recover_pins(struct keyspace *keyspace, struct bytes number, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return vnode_recover_pins(&quorum->vnode.vnodes, number, value);
+    ASSERT(!keyspace->env.serving);
+    return vnode_recover_pins(&keyspace->vnode.vnodes, number, value);
 }
 
-enum err quorum_recover_log_archive(struct quorum *quorum, uint16_t partition, struct bytes value)
+enum err keyspace_recover_log_archive(struct keyspace *keyspace, uint16_t partition,
+                                      struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return log_archive_recover(&quorum->vnode.vnodes, partition, value);
+    ASSERT(!keyspace->env.serving);
+    return log_archive_recover(&keyspace->vnode.vnodes, partition, value);
 }
 
-struct bytes quorum_hints_end(void)
+struct bytes keyspace_hints_end(void)
 {
     return kept_entries_begin();
 }
 
-bool quorum_recover_kept_flush(struct quorum *quorum, struct bytes name, struct bytes value)
+bool keyspace_recover_kept_flush(struct keyspace *keyspace, struct bytes name, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
+    ASSERT(!keyspace->env.serving);
     if (!kept_flushes_owns_record(name)) {
         return false;
     }
-    kept_flushes_recover(&quorum->kept, name, value);
+    kept_flushes_recover(&keyspace->kept, name, value);
     return true;
 }
 
-struct bytes quorum_log_tail_end(void)
+struct bytes keyspace_log_tail_end(void)
 {
     static const uint8_t KEY[] = {LOG_ARCHIVE_PREFIX};
 
     return (struct bytes){KEY, sizeof(KEY)};
 }
 
-enum err quorum_recover_log(struct quorum *quorum, struct bytes key, struct bytes value)
+enum err keyspace_recover_log(struct keyspace *keyspace, struct bytes key, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return vnodes_recover_segment(&quorum->vnode.vnodes, key, value);
+    ASSERT(!keyspace->env.serving);
+    return vnodes_recover_segment(&keyspace->vnode.vnodes, key, value);
 }
 
-void quorum_recover_hint(struct quorum *quorum, struct bytes key, struct bytes value)
+void keyspace_recover_hint(struct keyspace *keyspace, struct bytes key, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    ASSERT(quorum->env.depth == 0);
-    env_enter(&quorum->env, quorum->env.now);
-    hint_recover(&quorum->hints, key, value);
-    env_leave(&quorum->env);
+    ASSERT(!keyspace->env.serving);
+    ASSERT(keyspace->env.depth == 0);
+    env_enter(&keyspace->env, keyspace->env.now);
+    hint_recover(&keyspace->hints, key, value);
+    env_leave(&keyspace->env);
 }
 
-enum err quorum_recover_store_epoch(struct quorum *quorum, uint16_t member, struct bytes value)
+enum err keyspace_recover_store_epoch(struct keyspace *keyspace, uint16_t member,
+                                      struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return store_epoch_recover(&quorum->store_epochs, member, value);
+    ASSERT(!keyspace->env.serving);
+    return store_epoch_recover(&keyspace->store_epochs, member, value);
 }
 
-enum err quorum_recover_transfer(struct quorum *quorum, uint16_t partition, struct bytes value)
+enum err keyspace_recover_transfer(struct keyspace *keyspace, uint16_t partition,
+                                   struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return transfer_recover(&quorum->transfers, partition, value);
+    ASSERT(!keyspace->env.serving);
+    return transfer_recover(&keyspace->transfers, partition, value);
 }
 
-enum err quorum_recover_health(struct quorum *quorum, uint16_t partition, struct bytes value)
+enum err keyspace_recover_health(struct keyspace *keyspace, uint16_t partition, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return health_recover(&quorum->vnode.health, partition, value);
+    ASSERT(!keyspace->env.serving);
+    return health_recover(&keyspace->vnode.health, partition, value);
 }
 
-enum err quorum_recover_handoff(struct quorum *quorum, uint16_t index, struct bytes value)
+enum err keyspace_recover_handoff(struct keyspace *keyspace, uint16_t index, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return handoff_state_recover(&quorum->vnode.vnodes, index, value);
+    ASSERT(!keyspace->env.serving);
+    return handoff_state_recover(&keyspace->vnode.vnodes, index, value);
 }
 
-enum err quorum_recover_votes(struct quorum *quorum, uint64_t number, struct bytes value)
+enum err keyspace_recover_votes(struct keyspace *keyspace, uint64_t number, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return txn_voter_recover_segment(&quorum->txn.voter, number, value);
+    ASSERT(!keyspace->env.serving);
+    return txn_voter_recover_segment(&keyspace->txn.voter, number, value);
 }
 
-enum err quorum_recover_vote_epoch(struct quorum *quorum, struct bytes value)
+enum err keyspace_recover_vote_epoch(struct keyspace *keyspace, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return txn_voter_recover_log_epoch(&quorum->txn.voter, value);
+    ASSERT(!keyspace->env.serving);
+    return txn_voter_recover_log_epoch(&keyspace->txn.voter, value);
 }
 
-void quorum_recover_rebuild_epoch(struct quorum *quorum, struct bytes value)
+void keyspace_recover_rebuild_epoch(struct keyspace *keyspace, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    data_loss_recover(&quorum->transfers, value);
+    ASSERT(!keyspace->env.serving);
+    data_loss_recover(&keyspace->transfers, value);
 }
 
-void quorum_recover_due(struct quorum *quorum, uint16_t queue, struct bytes value)
+void keyspace_recover_due(struct keyspace *keyspace, uint16_t queue, struct bytes value)
 {
-    due_index_recover(&quorum->vnode.due, queue, value);
+    due_index_recover(&keyspace->vnode.due, queue, value);
 }
 
-void quorum_recover_sequence(struct quorum *quorum, uint64_t last)
+void keyspace_recover_sequence(struct keyspace *keyspace, uint64_t last)
 {
-    ASSERT(!quorum->vnode.commit.batch_open);
-    group_commit_recover_sequence(&quorum->vnode.commit, last);
+    ASSERT(!keyspace->vnode.commit.batch_open);
+    group_commit_recover_sequence(&keyspace->vnode.commit, last);
 }
 
-enum err quorum_recover_summary(struct quorum *quorum, struct bytes value)
+enum err keyspace_recover_summary(struct keyspace *keyspace, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return checkpoint_recover_page(&quorum->vnode.checkpoint, value);
+    ASSERT(!keyspace->env.serving);
+    return checkpoint_recover_page(&keyspace->vnode.checkpoint, value);
 }
 
-enum err quorum_recover_journal(struct quorum *quorum, uint16_t index, struct bytes value)
+enum err keyspace_recover_journal(struct keyspace *keyspace, uint16_t index, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    return checkpoint_recover_journal(&quorum->vnode.checkpoint, index, value);
+    ASSERT(!keyspace->env.serving);
+    return checkpoint_recover_journal(&keyspace->vnode.checkpoint, index, value);
 }
 
-void quorum_recover_scrub(struct quorum *quorum, struct bytes value)
+void keyspace_recover_scrub(struct keyspace *keyspace, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    disk_scan_recover(&quorum->disk_scan, value);
+    ASSERT(!keyspace->env.serving);
+    disk_scan_recover(&keyspace->disk_scan, value);
 }
 
-void quorum_recover_scrub_sum(struct quorum *quorum, struct bytes value)
+void keyspace_recover_scrub_sum(struct keyspace *keyspace, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    disk_scan_recover_sum(&quorum->disk_scan, value);
+    ASSERT(!keyspace->env.serving);
+    disk_scan_recover_sum(&keyspace->disk_scan, value);
 }
 
-void quorum_recover_largest(struct quorum *quorum, struct bytes value)
+void keyspace_recover_largest(struct keyspace *keyspace, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    disk_scan_recover_largest(&quorum->disk_scan, value);
+    ASSERT(!keyspace->env.serving);
+    disk_scan_recover_largest(&keyspace->disk_scan, value);
 }
 
-enum err quorum_recover_locks(struct quorum *quorum)
+enum err keyspace_recover_locks(struct keyspace *keyspace)
 {
-    ASSERT(!quorum->env.serving);
-    return txn_voter_end_recovery(&quorum->txn.voter);
+    ASSERT(!keyspace->env.serving);
+    return txn_voter_end_recovery(&keyspace->txn.voter);
 }
 
-void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)
+void keyspace_set_identity(struct keyspace *keyspace, uint64_t actor, uint64_t hlc)
 {
-    vnodes_set_identity(&quorum->vnode.vnodes, actor, hlc);
-    kept_flushes_recover_clock(&quorum->kept, hlc);
+    vnodes_set_identity(&keyspace->vnode.vnodes, actor, hlc);
+    kept_flushes_recover_clock(&keyspace->kept, hlc);
 }
 
-void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch)
+void keyspace_on_data_loss(struct keyspace *keyspace, struct now now, uint32_t epoch)
 {
-    env_enter(&quorum->env, now);
-    data_loss_begin(&quorum->transfers, epoch, false /* is_unsynced */);
-    env_leave(&quorum->env);
+    env_enter(&keyspace->env, now);
+    data_loss_begin(&keyspace->transfers, epoch, false /* is_unsynced */);
+    env_leave(&keyspace->env);
 }
 
-void quorum_on_unsynced_loss(struct quorum *quorum, struct now now, uint32_t epoch)
+void keyspace_on_unsynced_loss(struct keyspace *keyspace, struct now now, uint32_t epoch)
 {
-    env_enter(&quorum->env, now);
-    data_loss_begin(&quorum->transfers, epoch, true /* is_unsynced */);
-    env_leave(&quorum->env);
+    env_enter(&keyspace->env, now);
+    data_loss_begin(&keyspace->transfers, epoch, true /* is_unsynced */);
+    env_leave(&keyspace->env);
 }
 
-bool quorum_loss_is_unsynced(const struct quorum *quorum)
+bool keyspace_loss_is_unsynced(const struct keyspace *keyspace)
 {
-    return data_loss_is_unsynced(&quorum->transfers);
+    return data_loss_is_unsynced(&keyspace->transfers);
 }
 
-bool quorum_rebuild_is_deadlocked(const struct quorum *quorum)
+bool keyspace_rebuild_is_deadlocked(const struct keyspace *keyspace)
 {
-    return data_loss_is_deadlocked(&quorum->transfers);
+    return data_loss_is_deadlocked(&keyspace->transfers);
 }
 
-void quorum_accept_loss(struct quorum *quorum, struct now now)
+void keyspace_accept_loss(struct keyspace *keyspace, struct now now)
 {
-    env_enter(&quorum->env, now);
-    data_loss_accept(&quorum->transfers);
-    env_leave(&quorum->env);
+    env_enter(&keyspace->env, now);
+    data_loss_accept(&keyspace->transfers);
+    env_leave(&keyspace->env);
 }
 
-bool quorum_rebuild_is_running(const struct quorum *quorum)
+bool keyspace_rebuild_is_running(const struct keyspace *keyspace)
 {
-    return data_loss_is_running(&quorum->transfers);
+    return data_loss_is_running(&keyspace->transfers);
 }
 
-bool quorum_has_lost_data(const struct quorum *quorum)
+bool keyspace_has_lost_data(const struct keyspace *keyspace)
 {
-    return vnodes_lost_data(&quorum->vnode.vnodes);
+    return vnodes_lost_data(&keyspace->vnode.vnodes);
 }
 
-enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition, uint8_t database,
-                                        struct bytes record)
+enum err keyspace_recover_range_tombstone(struct keyspace *keyspace, uint16_t partition,
+                                          uint8_t database, struct bytes record)
 {
-    ASSERT(!quorum->env.serving);
-    return store_recover_range_tombstone(&quorum->vnode.store, partition, database, record);
+    ASSERT(!keyspace->env.serving);
+    return store_recover_range_tombstone(&keyspace->vnode.store, partition, database, record);
 }
 
-void quorum_recover_hold(struct quorum *quorum, struct bytes key, struct bytes value)
+void keyspace_recover_hold(struct keyspace *keyspace, struct bytes key, struct bytes value)
 {
-    ASSERT(!quorum->env.serving);
-    holds_recover(&quorum->vnode.vnodes, key, value);
+    ASSERT(!keyspace->env.serving);
+    holds_recover(&keyspace->vnode.vnodes, key, value);
 }

@@ -1,6 +1,7 @@
-/* keyspace/recovery.h - restores the quorum from the disk before it serves, and declares data loss.
+/* keyspace/recovery.h - restores the keyspace from the disk before it serves, and declares data
+ * loss.
  *
- * The quorum_recover functions run between quorum_new and quorum_serve. Their arguments are
+ * The quorum_recover functions run between keyspace_new and keyspace_serve. Their arguments are
  * borrowed. Those that return an error return ERR_MALFORMED for an invalid record, or
  * ERR_UNSUPPORTED for an unknown format. Partitions and members in meta keys are be16. */
 #pragma once
@@ -9,91 +10,92 @@
 #include "base/err.h"
 #include "quorum/env/io.h"
 
-struct quorum;
+struct keyspace;
 
 /* Restore a partition's dot set from its checkpoint in the meta family. Checkpoints precede the
  * log. */
-MUST_CHECK enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition,
-                                              struct bytes value);
+MUST_CHECK enum err keyspace_recover_checkpoint(struct keyspace *keyspace, uint16_t partition,
+                                                struct bytes value);
 /* Restore a partition's pinned dots, like vnode_recover_pins. */
-MUST_CHECK enum err quorum_recover_pins(struct quorum *quorum, struct bytes number,
-                                        struct bytes value);
+MUST_CHECK enum err keyspace_recover_pins(struct keyspace *keyspace, struct bytes number,
+                                          struct bytes value);
 /* Restore the description of a partition's log archive from its record in the meta family. */
-MUST_CHECK enum err quorum_recover_log_archive(struct quorum *quorum, uint16_t partition,
-                                               struct bytes value);
+MUST_CHECK enum err keyspace_recover_log_archive(struct keyspace *keyspace, uint16_t partition,
+                                                 struct bytes value);
 /* Return the static key before which the segments of the log family end. A start reads no further.
  */
-struct bytes quorum_log_tail_end(void);
+struct bytes keyspace_log_tail_end(void);
 /* Return the static key before which the hints end in their family. A start reads no further. */
-struct bytes quorum_hints_end(void);
+struct bytes keyspace_hints_end(void);
 /* Restore a meta record about the flushes that can be undone. Return false for any other name. */
-bool quorum_recover_kept_flush(struct quorum *quorum, struct bytes name, struct bytes value);
+bool keyspace_recover_kept_flush(struct keyspace *keyspace, struct bytes name, struct bytes value);
 /* Replay one segment of the dot log. */
-MUST_CHECK enum err quorum_recover_log(struct quorum *quorum, struct bytes key, struct bytes value);
+MUST_CHECK enum err keyspace_recover_log(struct keyspace *keyspace, struct bytes key,
+                                         struct bytes value);
 /* Restore one entry of the hint family. A corrupt hint is logged and dropped; anti-entropy replaces
  * it. */
-void quorum_recover_hint(struct quorum *quorum, struct bytes key, struct bytes value);
+void keyspace_recover_hint(struct keyspace *keyspace, struct bytes key, struct bytes value);
 /* Restore a member's store epoch (meta key "e" + member). */
-MUST_CHECK enum err quorum_recover_store_epoch(struct quorum *quorum, uint16_t member,
-                                               struct bytes value);
+MUST_CHECK enum err keyspace_recover_store_epoch(struct keyspace *keyspace, uint16_t member,
+                                                 struct bytes value);
 /* Restore a partition transfer in progress (meta key "s" + partition). */
-MUST_CHECK enum err quorum_recover_transfer(struct quorum *quorum, uint16_t partition,
-                                            struct bytes value);
+MUST_CHECK enum err keyspace_recover_transfer(struct keyspace *keyspace, uint16_t partition,
+                                              struct bytes value);
 /* Restore the mark that a partition may have lost records (meta key "l" + partition). */
-MUST_CHECK enum err quorum_recover_health(struct quorum *quorum, uint16_t partition,
-                                          struct bytes value);
+MUST_CHECK enum err keyspace_recover_health(struct keyspace *keyspace, uint16_t partition,
+                                            struct bytes value);
 /* Restore a partition's replicas and handoff state (meta key "o" + partition), before any log
  * segment. */
-MUST_CHECK enum err quorum_recover_handoff(struct quorum *quorum, uint16_t index,
-                                           struct bytes value);
+MUST_CHECK enum err keyspace_recover_handoff(struct keyspace *keyspace, uint16_t index,
+                                             struct bytes value);
 /* Continue the batch sequence numbers after `last`, the last commit that was recovered. */
-void quorum_recover_sequence(struct quorum *quorum, uint64_t last);
+void keyspace_recover_sequence(struct keyspace *keyspace, uint64_t last);
 /* Restore the cursor of a queue of the due index. */
-void quorum_recover_due(struct quorum *quorum, uint16_t queue, struct bytes value);
+void keyspace_recover_due(struct keyspace *keyspace, uint16_t queue, struct bytes value);
 /* Restore a page of the slot checksums and key counts (meta key "i" + page). */
-MUST_CHECK enum err quorum_recover_summary(struct quorum *quorum, struct bytes value);
+MUST_CHECK enum err keyspace_recover_summary(struct keyspace *keyspace, struct bytes value);
 /* Replay a record of the journal (meta key "j" + index), after all pages and range tombstones. */
-MUST_CHECK enum err quorum_recover_journal(struct quorum *quorum, uint16_t index,
-                                           struct bytes value);
+MUST_CHECK enum err keyspace_recover_journal(struct keyspace *keyspace, uint16_t index,
+                                             struct bytes value);
 /* Restore the position of the scrub (meta key "scrub"). An invalid one starts a new pass. */
-void quorum_recover_scrub(struct quorum *quorum, struct bytes value);
+void keyspace_recover_scrub(struct keyspace *keyspace, struct bytes value);
 /* Restore the partial checksum that belongs to that position, which must be restored first. */
-void quorum_recover_scrub_sum(struct quorum *quorum, struct bytes value);
+void keyspace_recover_scrub_sum(struct keyspace *keyspace, struct bytes value);
 /* Restore the largest keys that the scrub has found (meta key "scrub-largest"). */
-void quorum_recover_largest(struct quorum *quorum, struct bytes value);
+void keyspace_recover_largest(struct keyspace *keyspace, struct bytes value);
 /* Restore a segment of the log of votes (meta key "t" + number u64). Segments come in order. */
-MUST_CHECK enum err quorum_recover_votes(struct quorum *quorum, uint64_t number,
-                                         struct bytes value);
+MUST_CHECK enum err keyspace_recover_votes(struct keyspace *keyspace, uint64_t number,
+                                           struct bytes value);
 /* Restore the store epoch in which that log has begun (meta key QUORUM_VOTE_EPOCH_RECORD). */
-MUST_CHECK enum err quorum_recover_vote_epoch(struct quorum *quorum, struct bytes value);
+MUST_CHECK enum err keyspace_recover_vote_epoch(struct keyspace *keyspace, struct bytes value);
 /* Restore the meta record QUORUM_REBUILD_EPOCH_RECORD. A malformed one is ignored. */
-void quorum_recover_rebuild_epoch(struct quorum *quorum, struct bytes value);
+void keyspace_recover_rebuild_epoch(struct keyspace *keyspace, struct bytes value);
 /* After all meta records, lock the keys of the undecided transactions again. */
-MUST_CHECK enum err quorum_recover_locks(struct quorum *quorum);
+MUST_CHECK enum err keyspace_recover_locks(struct keyspace *keyspace);
 /* Set the actor that issues dots, and an HLC timestamp at or above all earlier ones. The actor must
  * be durable before the first operation. */
-void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc);
+void keyspace_set_identity(struct keyspace *keyspace, uint64_t actor, uint64_t hlc);
 /* Declare that this node may have lost acknowledged writes, and rebuild all its vnodes. Requests in
  * flight end. data_loss_begin (transfer/data_loss.h) describes `epoch`. The caller must set a new
- * actor with quorum_set_identity before the next operation. */
-void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch);
-/* As quorum_on_data_loss, if only unsynced commits can be missing. */
-void quorum_on_unsynced_loss(struct quorum *quorum, struct now now, uint32_t epoch);
+ * actor with keyspace_set_identity before the next operation. */
+void keyspace_on_data_loss(struct keyspace *keyspace, struct now now, uint32_t epoch);
+/* As keyspace_on_data_loss, if only unsynced commits can be missing. */
+void keyspace_on_unsynced_loss(struct keyspace *keyspace, struct now now, uint32_t epoch);
 /* Return true while vnodes are being rebuilt, if all of them lack only unsynced commits. */
-bool quorum_loss_is_unsynced(const struct quorum *quorum);
+bool keyspace_loss_is_unsynced(const struct keyspace *keyspace);
 /* Return true if a vnode cannot be rebuilt, because too many of its other replicas are being
  * rebuilt too, after a data loss or because they are corrupt. */
-bool quorum_rebuild_is_deadlocked(const struct quorum *quorum);
-/* Accept a loss of data on an operator's order. quorum_has_lost_data is true until the remains of
+bool keyspace_rebuild_is_deadlocked(const struct keyspace *keyspace);
+/* Accept a loss of data on an operator's order. keyspace_has_lost_data is true until the remains of
  * the other replicas are merged; see data_loss_accept. */
-void quorum_accept_loss(struct quorum *quorum, struct now now);
+void keyspace_accept_loss(struct keyspace *keyspace, struct now now);
 /* Return true while any vnode is being rebuilt after a data loss. */
-bool quorum_has_lost_data(const struct quorum *quorum);
+bool keyspace_has_lost_data(const struct keyspace *keyspace);
 /* Return true if one of those partitions is not blocked by records that its sources cannot read. */
-bool quorum_rebuild_is_running(const struct quorum *quorum);
+bool keyspace_rebuild_is_running(const struct keyspace *keyspace);
 /* Restore a range tombstone (meta key "f" + partition + database). */
-MUST_CHECK enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition,
-                                                   uint8_t database, struct bytes record);
+MUST_CHECK enum err keyspace_recover_range_tombstone(struct keyspace *keyspace, uint16_t partition,
+                                                     uint8_t database, struct bytes record);
 /* Restore a cursor from a meta record whose name is HOLD_RECORD_PREFIX and `key`. A
  * malformed one is ignored. */
-void quorum_recover_hold(struct quorum *quorum, struct bytes key, struct bytes value);
+void keyspace_recover_hold(struct keyspace *keyspace, struct bytes key, struct bytes value);

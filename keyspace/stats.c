@@ -12,20 +12,20 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
-void quorum_average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATABASES])
+void keyspace_average_ttl(const struct keyspace *keyspace, uint64_t ttl_ms[QUORUM_DATABASES])
 {
     double expires[QUORUM_DATABASES] = {0}, ends_ms[QUORUM_DATABASES] = {0};
 
-    for (uint32_t i = 0; i < quorum->env.options.partitions_count; i++) {
+    for (uint32_t i = 0; i < keyspace->env.options.partitions_count; i++) {
         struct key_counts counts;
-        summary_counts(&quorum->vnode.summary, (uint16_t)i, &counts);
+        summary_counts(&keyspace->vnode.summary, (uint16_t)i, &counts);
         for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
             expires[d] += (double)counts.expires[d];
             ends_ms[d] += counts.expires[d] > 0 ? (double)counts.ends_ms[d] : 0;
         }
     }
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        double left_ms = ends_ms[d] / MAX(expires[d], 1.0) - (double)quorum->env.now.wall_ms;
+        double left_ms = ends_ms[d] / MAX(expires[d], 1.0) - (double)keyspace->env.now.wall_ms;
         ttl_ms[d] = left_ms > 0 ? (uint64_t)left_ms : 0;
     }
 }
@@ -40,42 +40,43 @@ static void list_partition(struct partition_list *list, uint16_t partition)
 }
 
 /* Compute the figures that are a sum or a maximum over the partitions. */
-static void add_partitions(const struct quorum *quorum, struct quorum_stats *stats)
+static void add_partitions(const struct keyspace *keyspace, struct quorum_stats *stats)
 {
-    for (uint32_t i = 0; i < quorum->env.options.partitions_count; i++) {
+    for (uint32_t i = 0; i < keyspace->env.options.partitions_count; i++) {
         uint16_t partition = (uint16_t)i;
-        const struct vnode *vnode = &quorum->vnode.vnodes.partitions[partition];
-        bool is_replica = replica_index(&quorum->env, partition, quorum->env.options.self) >= 0;
+        const struct vnode *vnode = &keyspace->vnode.vnodes.partitions[partition];
+        bool is_replica = replica_index(&keyspace->env, partition, keyspace->env.options.self) >= 0;
         stats->version_vector_entries += vnode->vector.count;
         stats->version_vector_entries_max =
             MAX(stats->version_vector_entries_max, (uint64_t)vnode->vector.count);
         stats->log_entries += vnode->log.count;
         stats->log_bytes += vnode->log.entries.size;
         if (is_replica) {
-            stats->scrub_oldest_unverified_ms = MAX(
-                stats->scrub_oldest_unverified_ms, disk_scan_age_ms(&quorum->disk_scan, partition));
-            stats->scrub_undecided += quorum->scrub.comparisons[partition].undecided;
-            stats->scrub_scans_pending += disk_scan_is_due(&quorum->disk_scan, partition);
+            stats->scrub_oldest_unverified_ms =
+                MAX(stats->scrub_oldest_unverified_ms,
+                    disk_scan_age_ms(&keyspace->disk_scan, partition));
+            stats->scrub_undecided += keyspace->scrub.comparisons[partition].undecided;
+            stats->scrub_scans_pending += disk_scan_is_due(&keyspace->disk_scan, partition);
         }
-        if (transfer_is_blocked(&quorum->transfers, partition)) {
+        if (transfer_is_blocked(&keyspace->transfers, partition)) {
             list_partition(&stats->blocked_transfers, partition);
         }
-        if (set_aside_is_blocked_by(&quorum->scrub.set_aside, partition)) {
+        if (set_aside_is_blocked_by(&keyspace->scrub.set_aside, partition)) {
             list_partition(&stats->blocking_store, partition);
         }
         if (is_replica || vnode->transfer != NULL) {
-            stats->by_reason[vnode_transfer_reason(&quorum->vnode.vnodes, partition)]++;
+            stats->by_reason[vnode_transfer_reason(&keyspace->vnode.vnodes, partition)]++;
         }
     }
 }
 
-void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats)
+void keyspace_stats(const struct keyspace *keyspace, struct quorum_stats *stats)
 {
-    *stats = quorum->env.stats;
+    *stats = keyspace->env.stats;
     stats->sync_eta_s =
-        quorum->transfers.catching_up_count > 0 ? estimate_seconds(&quorum->transfers) : 0;
-    stats->has_corrupt_file = quorum->vnode.health.file_corrupt;
-    add_partitions(quorum, stats);
+        keyspace->transfers.catching_up_count > 0 ? estimate_seconds(&keyspace->transfers) : 0;
+    stats->has_corrupt_file = keyspace->vnode.health.file_corrupt;
+    add_partitions(keyspace, stats);
 #define SAMPLE(name, value, ...) stats->name = (value);
     QUORUM_METRICS(METRIC_SKIP, SAMPLE, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP)
 }
@@ -95,17 +96,17 @@ static uint64_t writes_missing(const struct vnode *vnode, const struct replica_l
     return missing;
 }
 
-void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out)
+void keyspace_replica_stats(struct keyspace *keyspace, struct replica_stats *out)
 {
     *out = (struct replica_stats){0};
-    for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
-        const struct replica_list *replicas = &quorum->env.replicas[p];
-        const struct vnode *vnode = &quorum->vnode.vnodes.partitions[p];
+    for (uint32_t p = 0; p < keyspace->env.options.partitions_count; p++) {
+        const struct replica_list *replicas = &keyspace->env.replicas[p];
+        const struct vnode *vnode = &keyspace->vnode.vnodes.partitions[p];
         struct key_counts counts;
         if (replicas->self < 0) {
             continue;
         }
-        summary_counts(&quorum->vnode.summary, (uint16_t)p, &counts);
+        summary_counts(&keyspace->vnode.summary, (uint16_t)p, &counts);
         for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
             out->keys[d] += counts.keys[d];
             out->expiring[d] += counts.expires[d];
@@ -120,34 +121,34 @@ void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out)
     }
 }
 
-const struct dataset_totals *quorum_dataset(struct quorum *quorum)
+const struct dataset_totals *keyspace_dataset(struct keyspace *keyspace)
 {
-    return dataset_totals(&quorum->dataset);
+    return dataset_totals(&keyspace->dataset);
 }
 
-uint64_t quorum_partition_bytes(struct quorum *quorum, uint16_t partition)
+uint64_t keyspace_partition_bytes(struct keyspace *keyspace, uint16_t partition)
 {
-    return dataset_partition_bytes(&quorum->dataset, partition);
+    return dataset_partition_bytes(&keyspace->dataset, partition);
 }
 
-struct unconfirmed quorum_region_lag(const struct quorum *quorum, uint16_t member)
+struct unconfirmed keyspace_region_lag(const struct keyspace *keyspace, uint16_t member)
 {
-    return member < quorum->env.options.members_count
-               ? region_lag_of(&quorum->anti_entropy.lag, member)
+    return member < keyspace->env.options.members_count
+               ? region_lag_of(&keyspace->anti_entropy.lag, member)
                : (struct unconfirmed){0};
 }
 
-struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,
-                                              const bool *rebuilding)
+struct partition_state keyspace_partition_state(struct keyspace *keyspace, uint16_t partition,
+                                                const bool *rebuilding)
 {
-    const struct vnodes *vnodes = &quorum->vnode.vnodes;
+    const struct vnodes *vnodes = &keyspace->vnode.vnodes;
 
-    ASSERT(partition < quorum->env.options.partitions_count);
-    const struct replica_list *replicas = &quorum->env.replicas[partition];
+    ASSERT(partition < keyspace->env.options.partitions_count);
+    const struct replica_list *replicas = &keyspace->env.replicas[partition];
     uint32_t holders = replicas->old != 0 ? replicas->old : replicas->new, healthy = 0;
     for (unsigned i = 0; i < replicas->count; i++) {
         bool is_stale = (int)i == replicas->self
-                            ? readiness_is_behind(&quorum->vnode.readiness, partition) &&
+                            ? readiness_is_behind(&keyspace->vnode.readiness, partition) &&
                                   writes_missing(&vnodes->partitions[partition], replicas) > 0
                             : replicas->self < 0 && rebuilding[replicas->members[i]];
         healthy |= (uint32_t)(replica_is_current(vnodes, partition, i) && !is_stale) << i;
@@ -160,7 +161,7 @@ struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t pa
     };
 }
 
-uint64_t quorum_member_ping_us(const struct quorum *quorum, uint16_t member)
+uint64_t keyspace_member_ping_us(const struct keyspace *keyspace, uint16_t member)
 {
-    return member < quorum->env.options.members_count ? quorum->env.members[member].ping_us : 0;
+    return member < keyspace->env.options.members_count ? keyspace->env.members[member].ping_us : 0;
 }

@@ -5,7 +5,7 @@
 #include "quorum/anti_entropy/region_lag.h"
 #include "quorum/env/counters.h"
 
-struct quorum;
+struct keyspace;
 
 /* The state of one partition's replicas, as this node sees it. */
 struct partition_state {
@@ -23,23 +23,23 @@ struct replica_stats {
 };
 
 /* Fill in `stats` with the current statistics. */
-void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats);
+void keyspace_stats(const struct keyspace *keyspace, struct quorum_stats *stats);
 /* Set `ttl_ms` to the average remaining TTL of this node's expiring keys in each database, or to 0
  * if it has none. The cost is proportional to the number of partitions. */
-void quorum_average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATABASES]);
+void keyspace_average_ttl(const struct keyspace *keyspace, uint64_t ttl_ms[QUORUM_DATABASES]);
 /* Fill in `out`. The cost is proportional to the number of partitions. */
-void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out);
+void keyspace_replica_stats(struct keyspace *keyspace, struct replica_stats *out);
 /* Return the keys and the logical size of each database over the whole cluster, borrowed until the
- * next call of the quorum. The figures of other nodes' partitions can be a moment old. */
-const struct dataset_totals *quorum_dataset(struct quorum *quorum);
+ * next call of the keyspace. The figures of other nodes' partitions can be a moment old. */
+const struct dataset_totals *keyspace_dataset(struct keyspace *keyspace);
 /* Return the logical size in bytes of any partition of the cluster, from the same figures. */
-uint64_t quorum_partition_bytes(struct quorum *quorum, uint16_t partition);
+uint64_t keyspace_partition_bytes(struct keyspace *keyspace, uint16_t partition);
 /* Return the state of a partition. Only replicas exchange their state, so for a partition that
  * this node does not store, `rebuilding` says by member index which members are catching up. */
-struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,
-                                              const bool *rebuilding);
+struct partition_state keyspace_partition_state(struct keyspace *keyspace, uint16_t partition,
+                                                const bool *rebuilding);
 /* Return what the region of `member` has yet to confirm; see region_lag_of. */
-struct unconfirmed quorum_region_lag(const struct quorum *quorum, uint16_t member);
+struct unconfirmed keyspace_region_lag(const struct keyspace *keyspace, uint16_t member);
 /* Return the round trip of the last heartbeat to a member in microseconds, or 0 if there was none.
  */
-uint64_t quorum_member_ping_us(const struct quorum *quorum, uint16_t member);
+uint64_t keyspace_member_ping_us(const struct keyspace *keyspace, uint16_t member);

@@ -6,13 +6,13 @@
 #include "node/wiring.h"
 #include "quorum/record/timestamp.h"
 
-/* -- Messages of the quorum layer. */
+/* -- Messages of the keyspace. */
 
-/* The quorum layer has extended its own requests. Others wait for the link too. */
+/* The keyspace has extended its own requests. Others wait for the link too. */
 static void on_in_transit(struct node *node, const struct message_in_transit *notice)
 {
     peer_query_on_transit(&node->queries, notice);
-    if (quorum_transit_concerns_clients(node->env.quorum, notice)) {
+    if (keyspace_transit_concerns_clients(node->env.keyspace, notice)) {
         clients_on_transit(node->clients, node->env.now);
     }
 }
@@ -25,16 +25,16 @@ static void inbox_flush(struct node *node, uint16_t member)
     struct node_env *env = &node->env;
 
     ASSERT(member_table_is_peer(&node->members, member));
-    quorum_prefetch(env->quorum, frames->inbox, frames->inbox_count);
+    keyspace_prefetch(env->keyspace, frames->inbox, frames->inbox_count);
     link_count_messages(&node->links, frames->inbox_count);
     for (size_t i = 0; i < frames->inbox_count; i++) {
         struct message *message = &frames->inbox[i];
         message->sent_after_ns = MAX(opened_ns, peer->acked_ns);
-        quorum_observe_hlc(env->quorum, message->hlc);
+        keyspace_observe_hlc(env->keyspace, message->hlc);
         if (node->identity.phase >= PHASE_STORED && env->state >= NODE_BOOTSTRAPPING) {
             step_profile_enter(env->profile, "peer message", message_row(message->type)->name);
             clock_skew_on_message(&node->clock_skew, message);
-            quorum_on_message(env->quorum, env->now, member, message);
+            keyspace_on_message(env->keyspace, env->now, member, message);
             if (message->type == MESSAGE_IN_TRANSIT) {
                 on_in_transit(node, &message->in_transit);
             }
@@ -94,8 +94,8 @@ static void on_status(struct node *node, uint16_t member, uint16_t flags)
     if (status.stopping && !before.stopping) {
         clients_on_member_down(node->clients);
     }
-    quorum_set_stopping(env->quorum, member, status.stopping);
-    quorum_set_withdrawn(env->quorum, member, status.is_withdrawn);
+    keyspace_set_stopping(env->keyspace, member, status.stopping);
+    keyspace_set_withdrawn(env->keyspace, member, status.is_withdrawn);
 }
 
 static void on_ping(struct node *node, struct connection *connection, const struct control *control)
@@ -204,7 +204,7 @@ static void on_member_frame(struct node *node, struct connection *connection,
     inbox_flush(node, connection->member);
     /* A timestamp far in the future is ignored here, so that PING and PONG still report clocks. */
     if (frame->hlc <= timestamp_limit(node->env.now.wall_ms)) {
-        quorum_observe_hlc(node->env.quorum, frame->hlc);
+        keyspace_observe_hlc(node->env.keyspace, frame->hlc);
     }
     if (is_message || wire_get_control(frame, &node->env.step, &control) == ERR_MALFORMED) {
         link_close_malformed(&node->links, connection, frame->type);

@@ -1,6 +1,6 @@
 /* node/frames.h - splits the bytes from a peer into frames and passes each frame to its module.
  *
- * Messages of the quorum layer are decoded in groups, so that the memory they need can be
+ * Messages of the keyspace are decoded in groups, so that the memory they need can be
  * prefetched. A control frame first flushes the group, which preserves the order of arrival. */
 #pragma once
 

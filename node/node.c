@@ -50,9 +50,9 @@ const struct options *node_options(const struct node *node)
     return &node->env.options;
 }
 
-const struct quorum *node_quorum(const struct node *node)
+const struct keyspace *node_keyspace(const struct node *node)
 {
-    return node->env.quorum;
+    return node->env.keyspace;
 }
 
 /* -- Timers. */
@@ -104,7 +104,7 @@ static uint64_t next_deadline_ns(const struct node *node)
 
 static bool batch_is_pending(const struct node *node)
 {
-    return node->env.state != NODE_STOPPED && quorum_batch_is_open(node->env.quorum);
+    return node->env.state != NODE_STOPPED && keyspace_batch_is_open(node->env.keyspace);
 }
 
 static void on_batch_end(struct node *node)
@@ -112,7 +112,7 @@ static void on_batch_end(struct node *node)
     if (actor_extend_hlc(&node->actor)) { /* That happens once a second while there are writes. */
         clock_skew_store(&node->clock_skew);
     }
-    uint64_t sequence = quorum_close_batch(node->env.quorum, node->env.now);
+    uint64_t sequence = keyspace_close_batch(node->env.keyspace, node->env.now);
     if (sequence != 0) {
         durability_commit(&node->durability, sequence);
     }
@@ -121,7 +121,7 @@ static void on_batch_end(struct node *node)
 static void on_durable(struct node *node, uint64_t sequence)
 {
     durability_on_durable(&node->durability, sequence);
-    quorum_on_durable(node->env.quorum, node->env.now, sequence);
+    keyspace_on_durable(node->env.keyspace, node->env.now, sequence);
     topology_on_durable(&node->topology, sequence);
     actor_gc_on_durable(&node->actor_gc, sequence);
     paxos_on_durable(&node->paxos, sequence);
@@ -147,15 +147,15 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
         entries[i] = (struct quorum_scanned){scan->entries[i].key, scan->entries[i].value};
     }
     if (!snapshots_on_scan(&node->snapshots, scan, entries)) {
-        quorum_on_scan(env->quorum, env->now, scan->id, scan->err, entries, scan->entries_count,
-                       scan->more);
+        keyspace_on_scan(env->keyspace, env->now, scan->id, scan->err, entries, scan->entries_count,
+                         scan->more);
     }
 }
 
 static void on_read(struct node *node, const struct event_disk_read *read)
 {
     step_profile_resume(node->env.profile, 2 * read->id);
-    quorum_on_read(node->env.quorum, node->env.now, read->id, read->err, read->value);
+    keyspace_on_read(node->env.keyspace, node->env.now, read->id, read->err, read->value);
 }
 
 /* Act on the durable commits that no barrier holds back, and take the requested snapshots. Either
@@ -182,15 +182,15 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
     node->env.shell = *stats;
     /* The record cache gets what filters and indexes leave of the budget. They take more than half
      * only until the store is reopened (storage/rocks.h). */
-    quorum_set_cache_bytes(node->env.quorum,
-                           budget - MIN(stats->storage.cache_bytes, budget - budget / 8));
+    keyspace_set_cache_bytes(node->env.keyspace,
+                             budget - MIN(stats->storage.cache_bytes, budget - budget / 8));
     clients_on_stats(node->clients, node->env.now);
     capacity_on_stats(&node->capacity);
     member_health_on_stats(&node->health);
     disk_space_on_stats(&node->disk_space, member_health_stops_writes(&node->health));
     startup_report_gaps(node);
     if (stats->storage.has_corrupt_file && node->env.state == NODE_SERVING) {
-        quorum_on_corrupt_file(node->env.quorum, node->env.now);
+        keyspace_on_corrupt_file(node->env.keyspace, node->env.now);
     }
 }
 
@@ -354,7 +354,7 @@ static void handle(struct node *node, const struct event *event)
 
     if (paused_ns > 0) {
         /* The peers' responses may be waiting in the sockets, so requests get the time back. */
-        quorum_on_resume(env->quorum, env->now, paused_ns);
+        keyspace_on_resume(env->keyspace, env->now, paused_ns);
     }
     /* Nothing may be written after the mark of a graceful shutdown. */
     if (!shutdown_is_final(node) || event->type == EVENT_BATCH_END ||
@@ -391,7 +391,7 @@ bool node_has_handed_off(const struct node *node)
 uint64_t *node_shrinkage(struct node *node)
 {
     _Static_assert((int)QUORUM_RANGES_COUNT == STORAGE_RANGES_COUNT, "the same key ranges");
-    return quorum_shrinkage(node->env.quorum);
+    return keyspace_shrinkage(node->env.keyspace);
 }
 
 uint8_t node_feature_level(const struct node *node)

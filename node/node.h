@@ -19,7 +19,7 @@
 #include "node/env/event.h"
 
 struct node;
-struct quorum;
+struct keyspace;
 struct step_profile;
 struct vm;
 
@@ -59,5 +59,5 @@ bool node_has_handed_off(const struct node *node);
 uint64_t *node_shrinkage(struct node *node);
 /* Return the feature level that the cluster has adopted, or 0 while that is unknown. */
 uint8_t node_feature_level(const struct node *node);
-/* For tests: return the quorum layer, or NULL before EVENT_START. */
-const struct quorum *node_quorum(const struct node *node);
+/* For tests: return the keyspace, or NULL before EVENT_START. */
+const struct keyspace *node_keyspace(const struct node *node);

@@ -37,7 +37,7 @@ static bool clients_have_moved(const struct node *node)
 
 static bool is_drained(const struct node *node)
 {
-    return clients_are_idle(node->clients) && quorum_idle(node->env.quorum) &&
+    return clients_are_idle(node->clients) && keyspace_idle(node->env.keyspace) &&
            peers_have_acknowledged(node) &&
            (!pubsub_bus_is_busy(&node->bus) || elapsed_ms(node) >= DRAIN_MS);
 }
@@ -65,7 +65,7 @@ void shutdown_begin(struct node *node)
         pubsub_bus_drain(&node->bus);
         heartbeat_ping_all(&node->heartbeat);
         clients_drain(node->clients, env->now, was_serving);
-        quorum_drain(env->quorum, env->now, node_env_after_ns(env, DRAIN_MS));
+        keyspace_drain(env->keyspace, env->now, node_env_after_ns(env, DRAIN_MS));
     }
     shutdown_step(node);
 }
@@ -84,7 +84,7 @@ void shutdown_step(struct node *node)
     peer_record_flush(&node->records);
     clock_skew_store(&node->clock_skew);
     actor_mark_clean_stop(&node->actor);
-    node->shutdown.mark_sequence = quorum_sequence(node->env.quorum);
+    node->shutdown.mark_sequence = keyspace_sequence(node->env.keyspace);
     ASSERT(shutdown_is_final(node));
 }
 

@@ -66,7 +66,7 @@ static void load_configuration(struct node *node, struct bytes encoded)
     }
     addresses_use_listed(&node->addresses);
     link_on_listening(&node->links, OK); /* The shell opens the port if there is a configuration. */
-    wiring_create_quorum(node, node->startup.hash_seed);
+    wiring_create_keyspace(node, node->startup.hash_seed);
     topology_seed_quorum(&node->topology);
 }
 
@@ -100,36 +100,36 @@ static void require_record(struct node *node, enum err err, const char *what, ui
 /* Load a record whose name is one letter and the number of a partition or a member. */
 static void load_numbered(struct node *node, uint8_t kind, uint16_t number, struct bytes value)
 {
-    struct quorum *quorum = node->env.quorum;
+    struct keyspace *keyspace = node->env.keyspace;
 
     if (kind == 'c') {
-        suspect_corruption(node, quorum_recover_checkpoint(quorum, number, value),
+        suspect_corruption(node, keyspace_recover_checkpoint(keyspace, number, value),
                            "the version vector of a partition");
     } else if (kind == 'a') {
-        suspect_corruption(node, quorum_recover_log_archive(quorum, number, value),
+        suspect_corruption(node, keyspace_recover_log_archive(keyspace, number, value),
                            "the log archive of a partition");
     } else if (kind == 'i') {
-        suspect_corruption(node, quorum_recover_summary(quorum, value),
+        suspect_corruption(node, keyspace_recover_summary(keyspace, value),
                            "the checkpoint of the key counts");
     } else if (kind == 'j') {
-        suspect_corruption(node, quorum_recover_journal(quorum, number, value),
+        suspect_corruption(node, keyspace_recover_journal(keyspace, number, value),
                            "the journal of the key counts");
     } else if (kind == 'm') {
         suspect_corruption(node, peer_record_load(&node->records, number, value),
                            "a record of the last commit");
     } else if (kind == 'q') {
-        quorum_recover_due(quorum, number, value);
+        keyspace_recover_due(keyspace, number, value);
     } else if (kind == 'e') {
-        require_record(node, quorum_recover_store_epoch(quorum, number, value),
+        require_record(node, keyspace_recover_store_epoch(keyspace, number, value),
                        "the store epoch of member", number);
     } else if (kind == 's') {
-        require_record(node, quorum_recover_transfer(quorum, number, value),
+        require_record(node, keyspace_recover_transfer(keyspace, number, value),
                        "the transfer of partition", number);
     } else if (kind == 'l') {
-        require_record(node, quorum_recover_health(quorum, number, value),
+        require_record(node, keyspace_recover_health(keyspace, number, value),
                        "the integrity check of partition", number);
     } else if (kind == 'o') {
-        require_record(node, quorum_recover_handoff(quorum, number, value),
+        require_record(node, keyspace_recover_handoff(keyspace, number, value),
                        "the replicas of partition", number);
     }
 }
@@ -184,18 +184,19 @@ static bool is_named(struct bytes name, const char *text)
 /* Load a record whose name has a variable part. Any other name is left to the actor. */
 static void load_by_prefix(struct node *node, struct bytes name, struct bytes value)
 {
-    struct quorum *quorum = node->env.quorum;
+    struct keyspace *keyspace = node->env.keyspace;
 
     if (name.size > 4 && is_named((struct bytes){name.data, 4}, HOLD_RECORD_PREFIX)) {
-        quorum_recover_hold(quorum, (struct bytes){name.data + 4, name.size - 4}, value);
+        keyspace_recover_hold(keyspace, (struct bytes){name.data + 4, name.size - 4}, value);
     } else if (name.size > 4 && is_named((struct bytes){name.data, 4}, PINS_RECORD_PREFIX)) {
         suspect_corruption(
-            node, quorum_recover_pins(quorum, (struct bytes){name.data + 4, name.size - 4}, value),
+            node,
+            keyspace_recover_pins(keyspace, (struct bytes){name.data + 4, name.size - 4}, value),
             "the pinned dots of a partition");
     } else if (addresses_is_record(name)) {
         addresses_load(&node->addresses, name, value);
     } else if (name.size == 9 && name.data[0] == 't') {
-        suspect_corruption(node, quorum_recover_votes(quorum, be64_at(name.data + 1), value),
+        suspect_corruption(node, keyspace_recover_votes(keyspace, be64_at(name.data + 1), value),
                            "the log of votes");
     } else if (is_named(name, DURABILITY_SYNCED_EPOCHS_RECORD)) {
         durability_load_synced_epochs(&node->durability, value);
@@ -204,16 +205,16 @@ static void load_by_prefix(struct node *node, struct bytes name, struct bytes va
     } else if (name.size == 4 && name.data[0] == 'f') {
         suspect_corruption(
             node,
-            quorum_recover_range_tombstone(quorum, be16_at(name.data + 1), name.data[3], value),
+            keyspace_recover_range_tombstone(keyspace, be16_at(name.data + 1), name.data[3], value),
             "the record of a FLUSHALL");
-    } else if (!quorum_recover_kept_flush(quorum, name, value)) {
+    } else if (!keyspace_recover_kept_flush(keyspace, name, value)) {
         actor_load(&node->actor, name, value);
     }
 }
 
 static void load_meta(struct node *node, struct bytes name, struct bytes value)
 {
-    struct quorum *quorum = node->env.quorum;
+    struct keyspace *keyspace = node->env.keyspace;
     struct reader in = reader_of(value);
 
     if (is_named(name, "name")) {
@@ -246,15 +247,15 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         suspect_corruption(node, user_replication_load(&node->user_replication, value),
                            "the record of the users");
     } else if (is_named(name, "scrub")) {
-        quorum_recover_scrub(quorum, value);
+        keyspace_recover_scrub(keyspace, value);
     } else if (is_named(name, "scrub-sum")) {
-        quorum_recover_scrub_sum(quorum, value);
+        keyspace_recover_scrub_sum(keyspace, value);
     } else if (is_named(name, "scrub-largest")) {
-        quorum_recover_largest(quorum, value);
+        keyspace_recover_largest(keyspace, value);
     } else if (is_named(name, QUORUM_REBUILD_EPOCH_RECORD)) {
-        quorum_recover_rebuild_epoch(quorum, value);
+        keyspace_recover_rebuild_epoch(keyspace, value);
     } else if (is_named(name, QUORUM_VOTE_EPOCH_RECORD)) {
-        suspect_corruption(node, quorum_recover_vote_epoch(quorum, value), "the log of votes");
+        suspect_corruption(node, keyspace_recover_vote_epoch(keyspace, value), "the log of votes");
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),
                            "a record of the last commit");
@@ -308,7 +309,7 @@ static void store_identity(struct node *node)
     if (node->topology.stored == 0) {
         topology_store(&node->topology);
     }
-    node->startup.identity_sequence = quorum_sequence(env->quorum);
+    node->startup.identity_sequence = keyspace_sequence(env->keyspace);
 }
 
 static const char *describe_start(const struct node *node)
@@ -395,9 +396,9 @@ static void request_page(struct node *node, struct bytes from)
                                                   : state == NODE_LOADING_LOG ? STORAGE_LOG
                                                                               : STORAGE_HINT,
                                         .from = from,
-                                        .to = state == NODE_LOADING_LOG ? quorum_log_tail_end()
+                                        .to = state == NODE_LOADING_LOG ? keyspace_log_tail_end()
                                               : state == NODE_LOADING_HINTS
-                                                  ? quorum_hints_end()
+                                                  ? keyspace_hints_end()
                                                   : (struct bytes){NULL, 0},
                                         .entries_max = 10000,
                                         .bytes_max = 64 * 1024 * 1024};
@@ -411,8 +412,8 @@ static void load_record(struct node *node, const struct storage_entry *entry)
     if (node->env.state == NODE_LOADING_META) {
         load_meta(node, entry->key, entry->value);
     } else if (node->env.state == NODE_LOADING_HINTS) {
-        quorum_recover_hint(node->env.quorum, entry->key, entry->value);
-    } else if (quorum_recover_log(node->env.quorum, entry->key, entry->value) != OK) {
+        keyspace_recover_hint(node->env.keyspace, entry->key, entry->value);
+    } else if (keyspace_recover_log(node->env.keyspace, entry->key, entry->value) != OK) {
         report_corruption(node, "the log");
     }
 }
@@ -450,10 +451,10 @@ void startup_report_gaps(struct node *node)
         return;
     }
     node->startup.has_corrupt_file = false;
-    quorum_on_corrupt_file(env->quorum, env->now);
+    keyspace_on_corrupt_file(env->keyspace, env->now);
     /* A write whose log entry all replicas have lost is an orphan, which only a scan finds. */
-    (void)quorum_scrub(env->quorum, env->now, 0,
-                       (uint16_t)(node->topology.latest.partitions_count - 1));
+    (void)keyspace_scrub(env->keyspace, env->now, 0,
+                         (uint16_t)(node->topology.latest.partitions_count - 1));
 }
 
 void startup_on_scan(struct node *node, const struct event_disk_scan *page)
@@ -482,7 +483,7 @@ void startup_on_scan(struct node *node, const struct event_disk_scan *page)
         request_page(node, key_after(&env->step, page));
     } else if (node->startup.corrupt != NULL) {
         report_corruption(node, node->startup.corrupt);
-    } else if (env->state == NODE_LOADING_HINTS && quorum_recover_locks(env->quorum) != OK) {
+    } else if (env->state == NODE_LOADING_HINTS && keyspace_recover_locks(env->keyspace) != OK) {
         report_corruption(node, "the log of votes");
     } else if (env->state == NODE_LOADING_HINTS) {
         identify(node);
@@ -496,11 +497,11 @@ void startup_begin(struct node *node, const struct event_start *event)
 {
     struct node_env *env = &node->env;
 
-    ASSERT(env->quorum == NULL);
+    ASSERT(env->keyspace == NULL);
     node_env_seed(env, event->seed);
     link_add_members(&node->links, 0);
     node->startup.hash_seed = prng_next(&env->prng);
-    wiring_create_quorum(node, node->startup.hash_seed);
+    wiring_create_keyspace(node, node->startup.hash_seed);
     wiring_create_clients(node, prng_next(&env->prng));
     node_env_move(env, NODE_LOADING_META);
     feature_levels_start(&node->levels, event->feature_level);

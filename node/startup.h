@@ -12,14 +12,14 @@
 struct node;
 
 struct startup {
-    uint64_t hash_seed;         /* For the hash tables of the quorum layer. */
+    uint64_t hash_seed;         /* For the hash tables of the keyspace. */
     uint64_t scan_id;           /* Of the page that is being read. */
     const char *corrupt;        /* The first record that could not be decoded, or NULL. */
     bool has_corrupt_file;      /* It hides log entries or hints, and is not reported yet. */
     uint64_t identity_sequence; /* The commit that makes the node's identity durable. */
 };
 
-/* Handle EVENT_START: create the quorum layer and the client side, and begin to read the store. */
+/* Handle EVENT_START: create the keyspace and the client side, and begin to read the store. */
 void startup_begin(struct node *node, const struct event_start *event);
 /* Return whether the store is being read, in which case every scan belongs to this
  * module. */

@@ -87,13 +87,13 @@ struct node {
     struct shutdown shutdown;
 };
 
-/* Connect and initialize the modules of a zeroed node, except the quorum layer and the client side,
+/* Connect and initialize the modules of a zeroed node, except the keyspace and the client side,
  * which need the random seed. */
 void wiring_init(struct node *node, const struct options *options);
 /* Free the memory of all modules. */
 void wiring_release(struct node *node);
-/* Create the quorum layer for the current members and placement. An existing quorum layer, which
+/* Create the keyspace for the current members and placement. An existing quorum layer, which
  * must not have done any work, is replaced. */
-void wiring_create_quorum(struct node *node, uint64_t hash_seed);
+void wiring_create_keyspace(struct node *node, uint64_t hash_seed);
 /* Create the client side. */
 void wiring_create_clients(struct node *node, uint64_t seed);

@@ -54,16 +54,16 @@ void actor_gc_apply(struct actor_gc *gc)
                      "garbage-collecting old actors: this node continues as actor %016llx",
                      (unsigned long long)gc->actor->id);
     }
-    quorum_set_actor_fence(env->quorum,
-                           is_closing(gc) && has_promised(gc) ? latest->generation : 0);
+    keyspace_set_actor_fence(env->keyspace,
+                             is_closing(gc) && has_promised(gc) ? latest->generation : 0);
     /* A node without the promise, such as an old copy, may lack dots and must catch up instead. */
     bool may_close = latest->closed > 0 && gc->promise == latest->closed_number - 1;
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         const struct configured_partition *partition = &latest->partitions[p];
         if ((may_close || MUTANT(actor_gc_during_transfer)) &&
             partition->epoch == latest->closed_number &&
-            quorum_replica_sets(env->quorum, (uint16_t)p)->epoch < partition->epoch) {
-            quorum_close_generation(env->quorum, (uint16_t)p, latest->closed);
+            keyspace_replica_sets(env->keyspace, (uint16_t)p)->epoch < partition->epoch) {
+            keyspace_close_generation(env->keyspace, (uint16_t)p, latest->closed);
         }
     }
 }
@@ -103,8 +103,8 @@ void actor_gc_facts(const struct actor_gc *gc, struct generation_facts *out)
                      node_env_since_ms(gc->env, gc->first_promise_ns) >=
                          (uint64_t)TIMEOUT_EXCHANGES * options->anti_entropy_interval_ms;
     *out = (struct generation_facts){
-        .long_vectors = options->actor_gc_threshold > 0 &&
-                        quorum_actors_max(gc->env->quorum) > active + options->actor_gc_threshold,
+        .long_vectors = options->actor_gc_threshold > 0 && keyspace_actors_max(gc->env->keyspace) >
+                                                               active + options->actor_gc_threshold,
         .promised = promised + conflicts > 0,
         .all_promised = promised >= active,
         .promises_stuck = conflicts > 0 || timed_out,
@@ -137,7 +137,7 @@ static void try_to_promise(struct actor_gc *gc)
     ASSERT(is_closing(gc));
     ASSERT(topology_is_effective(gc->topology));
     if (has_promised(gc)) {
-        if (quorum_actor_fence_was_hit(env->quorum) != gc->has_conflict) {
+        if (keyspace_actor_fence_was_hit(env->keyspace) != gc->has_conflict) {
             gc->has_conflict = !gc->has_conflict;
             node_env_mark(env, DIRTY_HEARTBEAT);
         }
@@ -145,7 +145,7 @@ static void try_to_promise(struct actor_gc *gc)
     }
     bool is_ready = env->state == NODE_SERVING && !gc->durability->rebuilding &&
                     gc->topology->applied == latest->number &&
-                    quorum_actor_gc_is_ready(env->quorum, env->now, latest->generation);
+                    keyspace_actor_gc_is_ready(env->keyspace, env->now, latest->generation);
     if (is_ready != gc->is_ready) {
         gc->is_ready = is_ready;
         node_env_mark(env, DIRTY_HEARTBEAT);
@@ -155,9 +155,9 @@ static void try_to_promise(struct actor_gc *gc)
     }
     gc->promise = latest->number;
     gc->has_conflict = false;
-    quorum_set_actor_fence(env->quorum, latest->generation);
+    keyspace_set_actor_fence(env->keyspace, latest->generation);
     node_env_put_meta_u64(env, BYTES_LITERAL(ACTOR_GC_RECORD), gc->promise);
-    gc->promise_sequence = quorum_sequence(env->quorum);
+    gc->promise_sequence = keyspace_sequence(env->keyspace);
 }
 
 void actor_gc_on_durable(struct actor_gc *gc, uint64_t sequence)

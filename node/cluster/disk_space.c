@@ -89,11 +89,11 @@ void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes)
     enum disk_space level =
         disk_space_level(disk->level, env->shell.disk_free_bytes, env->options.disk_reserve_bytes);
 
-    quorum_set_disk_free(env->quorum, env->now, env->shell.disk_free_bytes);
+    keyspace_set_disk_free(env->keyspace, env->now, env->shell.disk_free_bytes);
     update_stall(disk, MAX(level, disk->level));
-    quorum_set_write_stall(env->quorum, stops_writes ? WRITE_STALL_STOPPED : disk->stall);
+    keyspace_set_write_stall(env->keyspace, stops_writes ? WRITE_STALL_STOPPED : disk->stall);
     if (level == DISK_SPACE_LOW && disk->level == DISK_SPACE_OK &&
-        quorum_expects_space(env->quorum)) {
+        keyspace_expects_space(env->keyspace)) {
         return; /* The writers of caches wait, and the writes in flight must not fail. */
     }
     if (level == disk->level ||
@@ -106,7 +106,7 @@ void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes)
     disk->level = level;
     node_env_mark(env, DIRTY_VIEW | DIRTY_PROPOSAL);
     log_level_change(disk);
-    quorum_set_disk_space(env->quorum, disk->members->self, level);
+    keyspace_set_disk_space(env->keyspace, disk->members->self, level);
     for (size_t i = 0; i < links->connections_count; i++) {
         if (links->connections[i]->state >= CONNECTION_ESTABLISHED) {
             link_send_control(links, links->connections[i], (struct control){.type = WIRE_PING});
@@ -132,7 +132,7 @@ void disk_space_on_peer(struct disk_space_monitor *disk, uint16_t member, enum d
         node_env_log_change(disk->env, level == DISK_SPACE_OK ? LOG_INFO : LOG_WARNING, "%s %s",
                             member_table_name(disk->members, member), MESSAGES[level]);
     }
-    quorum_set_disk_space(disk->env->quorum, member, level);
+    keyspace_set_disk_space(disk->env->keyspace, member, level);
 }
 
 enum disk_space disk_space_of(const struct disk_space_monitor *disk, uint16_t member)

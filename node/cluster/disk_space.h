@@ -37,7 +37,7 @@ enum write_stall disk_space_stall(const struct storage_stats *storage, enum disk
 /* Update the level and the write stall from new shell statistics, and notify the peers. With
  * `stops_writes`, the replicas of this node take no writes, whatever the state of compaction. */
 void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes);
-/* Pass a member's reported level to the quorum layer, and log if it differs from `previous`. */
+/* Pass a member's reported level to the keyspace, and log if it differs from `previous`. */
 void disk_space_on_peer(struct disk_space_monitor *disk, uint16_t member, enum disk_space previous);
 /* Return the level of a member, which may be this node. */
 enum disk_space disk_space_of(const struct disk_space_monitor *disk, uint16_t member);

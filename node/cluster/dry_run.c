@@ -57,7 +57,7 @@ static bool find_target(const struct dry_run *dry_run, const struct configuratio
 static void add_sizes(const struct dry_run *dry_run, struct forecast *forecast, uint32_t partition)
 {
     const struct configured_set *holders = topology_complete_replicas(dry_run->topology, partition);
-    uint64_t bytes = quorum_partition_bytes(dry_run->env->quorum, (uint16_t)partition);
+    uint64_t bytes = keyspace_partition_bytes(dry_run->env->keyspace, (uint16_t)partition);
     struct sizes *sizes = &forecast->sizes;
 
     sizes->total += bytes;

@@ -19,7 +19,7 @@ static void find_losses(const struct force_recover *recover, struct losses *out)
         out->lost[i] = status != MEMBER_JOINING && status != MEMBER_GONE &&
                        !configured_member_is_router(&latest->members[i]) &&
                        !link_is_up(recover->links, i);
-        out->epochs[i] = quorum_store_epoch(recover->env->quorum, i);
+        out->epochs[i] = keyspace_store_epoch(recover->env->keyspace, i);
     }
     ASSERT(!out->lost[recover->members->self]);
     out->voters = configuration_voters(latest, voters);

@@ -407,7 +407,7 @@ static void establish(struct handshake *handshake, struct connection *connection
     duplicate_on_established(handshake->duplicates, member);
     if (!is_empty) {
         peer_record_on_hello(handshake->records, member, &claimed, hello->durable);
-        quorum_on_store_epoch(env->quorum, env->now, member, claimed.epoch);
+        keyspace_on_store_epoch(env->keyspace, env->now, member, claimed.epoch);
         node_env_mark(env, DIRTY_PROPOSAL); /* The configuration must record the store epoch. */
     }
     link_establish(links, connection, hello->phase);

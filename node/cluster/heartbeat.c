@@ -36,7 +36,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
         progress = (struct control_progress){
             .stored = heartbeat->topology->stored,
             .actor_gc = actor_gc_state(heartbeat->actor_gc),
-            .transfer_eta_s = quorum_transfers_eta_s(heartbeat->env->quorum),
+            .transfer_eta_s = keyspace_transfers_eta_s(heartbeat->env->keyspace),
             .cleanups = progress_own_cleanups(heartbeat->progress),
         };
         progress.reports = progress_own_reports(heartbeat->progress, &progress.reports_count);
@@ -68,7 +68,7 @@ static bool is_watched(const struct heartbeat *heartbeat, const struct connectio
            heartbeat->topology->latest.feature_level < FEATURE_LEVEL_2_1 || is_used ||
            !link_is_up(heartbeat->links, connection->member) || peer->is_doubted ||
            env->now.ns < peer->doubted_until_ns ||
-           quorum_is_partner(env->quorum, connection->member);
+           keyspace_is_partner(env->keyspace, connection->member);
 }
 
 static void ping_periodically(struct heartbeat *heartbeat, struct connection *connection)
@@ -271,8 +271,8 @@ void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connectio
     if (pong->wall_ms >= 0 && pong->wall_ms <= INT64_MAX / 4) {
         clock_skew_on_pong(heartbeat->clock_skew, member, sent_ns, pong->wall_ms);
     }
-    quorum_confirm_wall_clock(env->quorum, env->now, (int64_t)pong->confirmed_ms);
-    quorum_observe_member_clock(env->quorum, env->now, member, sent_ns, pong->monotonic_ns);
+    keyspace_confirm_wall_clock(env->keyspace, env->now, (int64_t)pong->confirmed_ms);
+    keyspace_observe_member_clock(env->keyspace, env->now, member, sent_ns, pong->monotonic_ns);
     for (uint32_t i = 0; i < pong->established_count; i++) {
         duplicate_on_run(heartbeat->duplicates, CONNECTION_ESTABLISHED, sent_ns,
                          &pong->established[i]);

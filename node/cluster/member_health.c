@@ -49,7 +49,7 @@ static bool is_other_member(const struct member_health *health, uint16_t member)
 
 static bool is_partner(const struct member_health *health, uint16_t member)
 {
-    return is_other_member(health, member) && quorum_is_partner(health->env->quorum, member);
+    return is_other_member(health, member) && keyspace_is_partner(health->env->keyspace, member);
 }
 
 /* -- This node's disk. */
@@ -143,7 +143,7 @@ void member_health_on_stats(struct member_health *health)
         return;
     }
     health->is_withdrawn = withdraws;
-    quorum_set_withdrawn(env->quorum, health->members->self, withdraws);
+    keyspace_set_withdrawn(env->keyspace, health->members->self, withdraws);
     node_env_mark(env, DIRTY_VIEW | DIRTY_HEARTBEAT);
     if (withdraws) {
         node_env_log_change(env, LOG_WARNING,
@@ -223,7 +223,8 @@ bool member_health_update(struct member_health *health)
         .disk_is_slow = disk_is_slow(health), .disk_hangs = hangs, .unreached = all};
     struct health_report lasting = {.disk_is_slow = hangs, .disk_hangs = hangs, .unreached = lost};
 
-    own.has_corrupt_file = lasting.has_corrupt_file = quorum_has_corrupt_file(health->env->quorum);
+    own.has_corrupt_file = lasting.has_corrupt_file =
+        keyspace_has_corrupt_file(health->env->keyspace);
     for (uint16_t i = 0; i < health->members->count; i++) {
         if (link_is_up(health->links, i) || !is_other_member(health, i) ||
             MUTANT(cut_link_not_reported)) {

@@ -118,7 +118,7 @@ static void store_acceptor(struct paxos *paxos)
     buf_init(&record, SIZE_MAX);
     voter_encode(&paxos->acceptor, &record);
     node_env_put_meta(paxos->env, BYTES_LITERAL(PAXOS_RECORD), record.data, record.size);
-    paxos->acceptor_sequence = quorum_sequence(paxos->env->quorum);
+    paxos->acceptor_sequence = keyspace_sequence(paxos->env->keyspace);
     ASSERT(paxos->acceptor_sequence > paxos->durability->durable);
     buf_release(&record);
 }

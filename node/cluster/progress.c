@@ -159,21 +159,21 @@ static void put_report(struct buf *out, uint32_t p, uint64_t epoch, bool caught_
 static void put_own_reports(const struct progress_tracker *progress, struct buf *out)
 {
     const struct configuration *latest = &progress->topology->latest;
-    struct quorum *quorum = progress->env->quorum;
+    struct keyspace *keyspace = progress->env->keyspace;
     uint16_t self = progress->members->self;
 
     for (uint32_t p = 0; p < latest->partitions_count && latest->number > 1; p++) {
         const struct configured_partition *partition = &latest->partitions[p];
-        if (quorum_replica_sets(quorum, (uint16_t)p)->epoch != partition->epoch) {
-            continue; /* The quorum layer's state still refers to an older epoch. */
+        if (keyspace_replica_sets(keyspace, (uint16_t)p)->epoch != partition->epoch) {
+            continue; /* The keyspace's state still refers to an older epoch. */
         }
         if (partition->old.count > 0 && configured_set_has(&partition->new, self) &&
-            quorum_joined(quorum, (uint16_t)p)) {
+            keyspace_joined(keyspace, (uint16_t)p)) {
             put_report(out, p, partition->epoch, true /* caught_up */);
         } else if (partition->old.count == 0 && partition->leaving_count > 0 &&
                    configured_partition_has(partition, self) &&
                    !configured_set_has(&partition->new, self) &&
-                   quorum_drained(quorum, (uint16_t)p)) {
+                   keyspace_drained(keyspace, (uint16_t)p)) {
             put_report(out, p, partition->epoch, false /* caught_up */);
         }
     }
@@ -257,7 +257,7 @@ static void refresh_own_cleanups(struct progress_tracker *progress)
     struct bytes bitmap = {bits, 0};
 
     for (uint32_t p = 0; p < latest->partitions_count && latest->number > 1; p++) {
-        if (quorum_transfer_reason(progress->env->quorum, (uint16_t)p) == TRANSFER_DROPPING) {
+        if (keyspace_transfer_reason(progress->env->keyspace, (uint16_t)p) == TRANSFER_DROPPING) {
             bits[p / 8] |= (uint8_t)(1U << p % 8);
             bitmap.size = p / 8 + 1;
         }
@@ -268,7 +268,7 @@ static void refresh_own_cleanups(struct progress_tracker *progress)
     progress_on_cleanups(progress, progress->members->self, bitmap);
 }
 
-/* Tell the quorum layer how many partitions will move here after those that it knows of. */
+/* Tell the keyspace how many partitions will move here after those that it knows of. */
 static void count_expected(struct progress_tracker *progress)
 {
     const struct configuration *latest = &progress->topology->latest;
@@ -280,9 +280,9 @@ static void count_expected(struct progress_tracker *progress)
         const struct configured_partition *partition = &latest->partitions[p];
         incoming -= partition->old.count > 0 && configured_set_has(&partition->new, self) &&
                     !configured_set_has(&partition->old, self) &&
-                    quorum_replica_sets(env->quorum, (uint16_t)p)->epoch == partition->epoch;
+                    keyspace_replica_sets(env->keyspace, (uint16_t)p)->epoch == partition->epoch;
     }
-    quorum_expect_partitions(env->quorum, incoming);
+    keyspace_expect_partitions(env->keyspace, incoming);
     progress->recount_ns = node_env_after_ns(env, RECOUNT_MS);
 }
 
@@ -311,7 +311,7 @@ void progress_on_tick(struct progress_tracker *progress)
     uint32_t count;
     const struct control_report *own = progress_own_reports(progress, &count);
     progress_on_reports(progress, progress->members->self, own, count);
-    uint32_t eta_s = quorum_transfers_eta_s(env->quorum);
+    uint32_t eta_s = keyspace_transfers_eta_s(env->keyspace);
     progress_on_eta(progress, progress->members->self, eta_s);
     if (eta_s != 0 && env->now.ns >= progress->recount_ns) {
         count_expected(progress);

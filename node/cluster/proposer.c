@@ -187,7 +187,7 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         const struct link_peer *peer = &proposer->links->peers[i];
         live[i] =
             i == proposer->members->self || (peer->live && peer->status.phase == PHASE_SERVING);
-        epochs[i] = quorum_store_epoch(proposer->env->quorum, i);
+        epochs[i] = keyspace_store_epoch(proposer->env->keyspace, i);
         dead[i] = is_dead(proposer, i);
         full[i] = disk_space_of(proposer->disk_space, i) == DISK_SPACE_FULL;
         low[i] = disk_space_of(proposer->disk_space, i) != DISK_SPACE_OK;

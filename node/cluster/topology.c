@@ -161,7 +161,7 @@ void topology_load_first_level(struct topology *topology, struct bytes record)
     }
 }
 
-/* -- Replica sets for the quorum layer. */
+/* -- Replica sets for the keyspace. */
 
 static void convert_set(const struct configuration *latest, const struct configured_set *from,
                         struct replica_set *to)
@@ -218,8 +218,8 @@ static void correct_initial_replicas(struct topology *topology)
         convert_set(latest, topology_complete_replicas(topology, p), &sets.new);
         sets.fallbacks_count =
             (uint8_t)fallbacks_choose(&index, p, sets.fallbacks, REPLICAS_FALLBACKS_MAX);
-        quorum_correct_initial_replicas(topology->env->quorum, topology->env->now, (uint16_t)p,
-                                        &sets);
+        keyspace_correct_initial_replicas(topology->env->keyspace, topology->env->now, (uint16_t)p,
+                                          &sets);
     }
 }
 
@@ -230,7 +230,7 @@ void topology_apply_racks(struct topology *topology)
     for (uint16_t i = 0; i < topology->members->count; i++) {
         racks[i] = topology->members->items[i].ring.rack;
     }
-    quorum_set_racks(topology->env->quorum, racks);
+    keyspace_set_racks(topology->env->keyspace, racks);
 }
 
 static void set_quorum_members(struct topology *topology)
@@ -238,9 +238,9 @@ static void set_quorum_members(struct topology *topology)
     const struct member_table *members = topology->members;
     struct node_env *env = topology->env;
 
-    quorum_set_members(env->quorum, env->now, members->count);
+    keyspace_set_members(env->keyspace, env->now, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
-        quorum_set_admitted(env->quorum, env->now, i, members->items[i].admitted);
+        keyspace_set_admitted(env->keyspace, env->now, i, members->items[i].admitted);
     }
     topology_apply_racks(topology);
 }
@@ -256,7 +256,7 @@ void topology_seed_quorum(struct topology *topology)
     for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
         if (topology->latest.partitions[p].epoch == 1) {
             get_replicas(topology, &index, p, &replicas);
-            quorum_set_initial_replicas(topology->env->quorum, (uint16_t)p, &replicas);
+            keyspace_set_initial_replicas(topology->env->keyspace, (uint16_t)p, &replicas);
         }
     }
 }
@@ -298,7 +298,7 @@ void topology_adopt_consistency(struct topology *topology, uint16_t quorum_datab
     buf_release(&text);
 }
 
-/* Give the quorum layer the replicas and fallbacks of every partition. */
+/* Give the keyspace the replicas and fallbacks of every partition. */
 static void set_quorum_replicas(struct topology *topology)
 {
     struct node_env *env = topology->env;
@@ -308,7 +308,7 @@ static void set_quorum_replicas(struct topology *topology)
     fallbacks_index(&topology->latest, &index);
     for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
         get_replicas(topology, &index, p, &replicas);
-        quorum_set_replicas(env->quorum, env->now, (uint16_t)p, &replicas);
+        keyspace_set_replicas(env->keyspace, env->now, (uint16_t)p, &replicas);
     }
 }
 
@@ -319,13 +319,13 @@ void topology_apply(struct topology *topology)
 
     ASSERT(topology->applied < latest->number);
     set_quorum_options(topology);
-    quorum_set_replication(env->quorum, largest_set_size(latest));
-    quorum_set_handoff_paused(env->quorum, latest->paused);
+    keyspace_set_replication(env->keyspace, largest_set_size(latest));
+    keyspace_set_handoff_paused(env->keyspace, latest->paused);
     topology->events.applying(topology->events.context);
     /* A recovery of a transaction needs these and the replicas from one configuration. */
     for (uint16_t i = 0; i < latest->members_count; i++) {
-        quorum_set_removed(env->quorum, i, latest->members[i].status >= MEMBER_REMOVED,
-                           latest->members[i].status == MEMBER_GONE);
+        keyspace_set_removed(env->keyspace, i, latest->members[i].status >= MEMBER_REMOVED,
+                             latest->members[i].status == MEMBER_GONE);
     }
     set_quorum_replicas(topology);
     topology->applied = latest->number;
@@ -344,7 +344,7 @@ void topology_on_loaded(struct topology *topology)
 static bool has_kept_votes(const struct topology *topology, uint16_t member)
 {
     return topology->latest.members[member].epoch ==
-           quorum_store_epoch(topology->env->quorum, member);
+           keyspace_store_epoch(topology->env->keyspace, member);
 }
 
 bool topology_trusts_voter(const struct topology *topology, uint16_t voter)
@@ -623,7 +623,7 @@ static void save_initial_replicas(struct topology *topology)
 {
     for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
         if (topology->latest.partitions[p].epoch > 1) {
-            quorum_save_initial_replicas(topology->env->quorum, (uint16_t)p);
+            keyspace_save_initial_replicas(topology->env->keyspace, (uint16_t)p);
         }
     }
 }
@@ -713,7 +713,7 @@ void topology_store(struct topology *topology)
     if (topology->latest.number > 1 && !MUTANT(configuration_not_persisted)) {
         node_env_put_meta(topology->env, BYTES_LITERAL(NODE_CONFIGURATION_RECORD),
                           topology->encoded.data, topology->encoded.size);
-        topology->storing_sequence = quorum_sequence(topology->env->quorum);
+        topology->storing_sequence = keyspace_sequence(topology->env->keyspace);
         topology->storing = topology->latest.number;
     }
 }

@@ -7,7 +7,7 @@
  *     stored      It is durable on this node, and every PING reports its number.
  *     effective   A majority of its own voters has stored it. Only then may its successor be
  *                 chosen, and only then may a member that it removes stop.
- *     applied     The quorum layer uses its replica sets. That happens when it is effective here,
+ *     applied     The keyspace uses its replica sets. That happens when it is effective here,
  *                 or when another member is seen to use it.
  *
  * Configuration 1 is derived from `initial-members` and is never stored. A node that learns a
@@ -35,7 +35,7 @@ struct topology_events {
     /* A forced configuration from `connection` was not adopted, because it declares this node lost
      * (`is_lost`), or else a majority of the voters that this node reaches. */
     void (*rejected)(void *context, struct connection *connection, bool is_lost);
-    /* The replica sets of `latest` are about to be passed to the quorum layer. */
+    /* The replica sets of `latest` are about to be passed to the keyspace. */
     void (*applying)(void *context);
 };
 
@@ -81,10 +81,10 @@ void topology_set_first_level(struct topology *topology, uint8_t level);
 void topology_load_first_level(struct topology *topology, struct bytes record);
 /* Note that the restored configuration came from `ringfort join` and is not on disk yet. */
 void topology_mark_unstored(struct topology *topology);
-/* Give a new quorum layer the members, and the replica sets of the partitions that have never
+/* Give a new keyspace the members, and the replica sets of the partitions that have never
  * moved. */
 void topology_seed_quorum(struct topology *topology);
-/* Tell the quorum the racks of the members. A new quorum needs this even in configuration 1. */
+/* Tell the keyspace the racks of the members. A new keyspace needs this even in configuration 1. */
 void topology_apply_racks(struct topology *topology);
 /* Add the cluster id and the node ids, which bootstrap has decided, to configuration 1. */
 void topology_complete(struct topology *topology);
@@ -102,9 +102,9 @@ void topology_send(struct topology *topology, struct connection *connection);
 /* Handle WIRE_CONFIGURATION. The connection is closed if topology_learn fails. */
 void topology_on_frame(struct topology *topology, struct connection *connection,
                        const struct control *control);
-/* Pass the replica sets of `latest` to the quorum layer. */
+/* Pass the replica sets of `latest` to the keyspace. */
 void topology_apply(struct topology *topology);
-/* Pass the configuration to a quorum layer that has loaded its store. The store has no fallbacks,
+/* Pass the configuration to a keyspace that has loaded its store. The store has no fallbacks,
  * so configuration 1 needs this too. */
 void topology_on_loaded(struct topology *topology);
 /* Record that a majority of its voters has stored `latest`, and apply it if necessary. */
@@ -118,7 +118,7 @@ bool topology_trusts_voter(const struct topology *topology, uint16_t voter);
 /* Return whether `latest` is effective. */
 bool topology_is_effective(const struct topology *topology);
 
-/* Note that a member uses a newer partition epoch. The quorum layer calls this function in the
+/* Note that a member uses a newer partition epoch. The keyspace calls this function in the
  * middle of an operation, so the reaction waits until topology_catch_up. */
 void topology_on_newer_epoch(struct topology *topology, uint16_t member, uint64_t epoch);
 /* Ask a member for its configuration, which is newer than `latest`. Requests are rate-limited. */

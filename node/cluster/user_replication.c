@@ -127,7 +127,7 @@ static void store(struct user_replication *sync)
     node_env_put_meta(sync->env, BYTES_LITERAL(USER_REPLICATION_RECORD), sync->catalog.data,
                       sync->catalog.size);
     sync->storing = sync->version;
-    sync->storing_sequence = quorum_sequence(sync->env->quorum);
+    sync->storing_sequence = keyspace_sequence(sync->env->keyspace);
 }
 
 /* Make `catalog` this node's catalog if it is newer. Return false if it is malformed. */

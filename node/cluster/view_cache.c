@@ -130,7 +130,7 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     ASSERT(partition_bytes > 0);
     memcpy(out->name, entry->ring.name, sizeof(out->name));
     memcpy(out->rack, entry->ring.rack, sizeof(out->rack));
-    format_id(entry, quorum_store_epoch(cache->env->quorum, member), out->id);
+    format_id(entry, keyspace_store_epoch(cache->env->keyspace, member), out->id);
     out->weight = entry->ring.weight;
     out->status = entry->status;
     out->self = member == cache->members->self;
@@ -174,7 +174,7 @@ static const char *rebuilding_reason(const struct view_cache *cache)
         return arena_printf(arena, "unavailable after data loss: %s; see `ringfort help recover`",
                             durability->reason);
     }
-    unsigned left = quorum_lost_data_count(cache->env->quorum);
+    unsigned left = keyspace_lost_data_count(cache->env->keyspace);
     unsigned total = MAX(cache->view.partitions_count, left);
     return arena_printf(
         arena, "rebuilding after data loss: %u of %u partitions caught up%s", total - left, total,
@@ -252,7 +252,7 @@ static const char *not_ready_reason(const struct view_cache *cache)
 
 static void fill_partitions(struct view_cache *cache)
 {
-    struct quorum *quorum = cache->env->quorum;
+    struct keyspace *keyspace = cache->env->keyspace;
     uint32_t count = cache->env->options.partitions;
     struct cluster_view *view = &cache->view;
 
@@ -260,24 +260,24 @@ static void fill_partitions(struct view_cache *cache)
     view->unserved = view->local_n = cache->catching_up = cache->served_count = 0;
     view->moving = change_moving(&cache->topology->latest);
     cache->live_replicas_count = capacity_count_live_replicas(cache->capacity);
-    cache->status_changes = quorum_status_changes(quorum);
+    cache->status_changes = keyspace_status_changes(keyspace);
     cache->map = mem_resize(cache->map, count + 1);
     for (uint32_t p = 0; p < count; p++) {
-        const struct replica_sets *replicas = quorum_replica_sets(quorum, (uint16_t)p);
-        bool reachable = quorum_partition_reachable(quorum, (uint16_t)p);
-        bool is_served = reachable || quorum_partition_served(quorum, (uint16_t)p);
+        const struct replica_sets *replicas = keyspace_replica_sets(keyspace, (uint16_t)p);
+        bool reachable = keyspace_partition_reachable(keyspace, (uint16_t)p);
+        bool is_served = reachable || keyspace_partition_served(keyspace, (uint16_t)p);
         bool in_handoff = replicas->old.count > 0 || replicas->leaving_count > 0;
         if (replica_set_index(&replicas->new, cache->members->self) >= 0) {
             view->partitions_count++;
             view->partitions_reachable += reachable;
             cache->served_count += is_served;
         }
-        bool is_behind = quorum_partition_behind(quorum, (uint16_t)p);
+        bool is_behind = keyspace_partition_behind(keyspace, (uint16_t)p);
         view->partitions_behind += is_behind;
         cache->catching_up +=
-            is_behind && is_served && !quorum_partition_damaged(quorum, (uint16_t)p);
+            is_behind && is_served && !keyspace_partition_damaged(keyspace, (uint16_t)p);
         view->unserved += !is_served;
-        view->local_n = MAX(view->local_n, quorum_partition_local_count(quorum, (uint16_t)p));
+        view->local_n = MAX(view->local_n, keyspace_partition_local_count(keyspace, (uint16_t)p));
         view->lost += !reachable;
         cache->map[p] = (char)(!reachable ? VIEW_LOST : in_handoff ? VIEW_MOVES : VIEW_QUORUM);
     }
@@ -291,7 +291,7 @@ static bool partitions_may_have_changed(const struct view_cache *cache)
     const struct cluster_view *view = &cache->view;
 
     return view->lost > 0 || view->partitions_behind > 0 ||
-           cache->status_changes != quorum_status_changes(cache->env->quorum);
+           cache->status_changes != keyspace_status_changes(cache->env->keyspace);
 }
 
 /* A rebuilding member that has just connected has not named its incomplete partitions yet, so they
@@ -490,8 +490,8 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     view->is_write_stalled = cache->disk_space->stall != WRITE_STALL_NONE;
     view->backup_ms = last_backup_wall_ms(cache->last_backup);
     view->backup_damage = last_backup_damage_count(cache->last_backup);
-    view->newest_epoch = quorum_newest_epoch(env->quorum);
-    quorum_effective(env->quorum, &n, &r, &w);
+    view->newest_epoch = keyspace_newest_epoch(env->keyspace);
+    keyspace_effective(env->keyspace, &n, &r, &w);
     view->n = n;
     view->r = r;
     view->w = w;

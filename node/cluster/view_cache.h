@@ -39,7 +39,7 @@ struct view_cache {
 
     struct cluster_view view;
     uint64_t built_ns;
-    uint64_t status_changes;      /* quorum_status_changes when the partitions were last visited. */
+    uint64_t status_changes; /* keyspace_status_changes when the partitions were last visited. */
     uint32_t live_replicas_count; /* capacity_count_live_replicas at that time. */
     uint64_t shares_number;       /* The configuration that view.small_share describes. */
     bool had_quorum;              /* Some partition has had a live quorum since the start. */

@@ -148,8 +148,8 @@ void node_env_put_meta(struct node_env *env, struct bytes name, const void *data
     struct bytes value = {data, size};
 
     ASSERT(name.size > 0);
-    quorum_put_meta(env->quorum, name, &value);
-    quorum_require_sync(env->quorum); /* Votes, configurations and users are never lost. */
+    keyspace_put_meta(env->keyspace, name, &value);
+    keyspace_require_sync(env->keyspace); /* Votes, configurations and users are never lost. */
 }
 
 void node_env_put_meta_u64(struct node_env *env, struct bytes name, uint64_t value)

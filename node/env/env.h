@@ -60,7 +60,7 @@ struct node_env {
     uint64_t (*clock_ns)(void);   /* See node_set_clock. */
     struct step_profile *profile; /* See node_set_profile. */
     struct timers *timers;        /* The node's one heap, which all layers join. */
-    struct quorum *quorum;        /* NULL before EVENT_START. Startup may replace it. */
+    struct keyspace *keyspace;    /* NULL before EVENT_START. Startup may replace it. */
     struct shell_stats shell;     /* From the last EVENT_STATS. */
     unsigned dirty;               /* A set of enum node_dirty. */
 
@@ -80,7 +80,7 @@ struct node_env {
 
 /* Initialize a zeroed environment with a copy of `options`. */
 void node_env_init(struct node_env *env, const struct options *options);
-/* Free the environment's memory, except the quorum layer. */
+/* Free the environment's memory, except the keyspace. */
 void node_env_release(struct node_env *env);
 /* Seed the random generators. */
 void node_env_seed(struct node_env *env, const uint8_t seed[32]);

@@ -56,7 +56,7 @@ void actor_set_generation(struct actor *actor, uint64_t generation)
  * node's configuration is older than that. */
 static uint64_t current_generation(const struct actor *actor)
 {
-    return MAX(actor->generation, quorum_closed_generation(actor->env->quorum));
+    return MAX(actor->generation, keyspace_closed_generation(actor->env->keyspace));
 }
 
 void actor_choose(struct actor *actor)
@@ -78,8 +78,8 @@ void actor_activate(struct actor *actor)
 {
     ASSERT(actor->env->state == NODE_IDENTIFYING);
     if (actor->is_reused) {
-        quorum_set_identity(actor->env->quorum, actor->id,
-                            MUTANT(hlc_reset_on_restart) ? 0 : actor->hlc_bound);
+        keyspace_set_identity(actor->env->keyspace, actor->id,
+                              MUTANT(hlc_reset_on_restart) ? 0 : actor->hlc_bound);
     } else {
         actor_replace(actor);
     }
@@ -88,19 +88,19 @@ void actor_activate(struct actor *actor)
 
 void actor_clear_stop_marks(struct actor *actor)
 {
-    quorum_put_meta(actor->env->quorum, BYTES_LITERAL("clean"), NULL);
-    quorum_put_meta(actor->env->quorum, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
+    keyspace_put_meta(actor->env->keyspace, BYTES_LITERAL("clean"), NULL);
+    keyspace_put_meta(actor->env->keyspace, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
 }
 
 void actor_replace(struct actor *actor)
 {
     struct node_env *env = actor->env;
-    uint64_t hlc = env->state == NODE_IDENTIFYING ? actor->hlc_bound : quorum_hlc(env->quorum);
+    uint64_t hlc = env->state == NODE_IDENTIFYING ? actor->hlc_bound : keyspace_hlc(env->keyspace);
 
     ASSERT(env->state >= NODE_IDENTIFYING);
     actor->id = ((uint64_t)actor->members->self + 1) << (64 - MEMBER_BITS) |
                 current_generation(actor) << RANDOM_BITS | prng_next(&env->prng) >> RANDOM_BITS;
-    quorum_set_identity(env->quorum, actor->id, MUTANT(hlc_reset_on_restart) ? 0 : hlc);
+    keyspace_set_identity(env->keyspace, actor->id, MUTANT(hlc_reset_on_restart) ? 0 : hlc);
     node_env_put_meta_u64(env, BYTES_LITERAL("actor"), actor->id);
     /* A peer may have reported a higher boot count since the start. */
     node_env_put_meta_u64(env, BYTES_LITERAL("boot"), actor->identity->boot);
@@ -111,8 +111,8 @@ void actor_replace(struct actor *actor)
 static bool hlc_is_due(const struct actor *actor)
 {
     return actor->env->state >= NODE_IDENTIFYING && !actor->durability->no_replicas &&
-           quorum_batch_is_open(actor->env->quorum) &&
-           quorum_hlc(actor->env->quorum) >= actor->hlc_bound;
+           keyspace_batch_is_open(actor->env->keyspace) &&
+           keyspace_hlc(actor->env->keyspace) >= actor->hlc_bound;
 }
 
 bool actor_extend_hlc(struct actor *actor)
@@ -121,7 +121,7 @@ bool actor_extend_hlc(struct actor *actor)
         return false;
     }
     /* The bound shares a batch with the writes that advanced the HLC, so it never lags them. */
-    actor->hlc_bound = quorum_hlc(actor->env->quorum) + ((uint64_t)HLC_AHEAD_MS << 16);
+    actor->hlc_bound = keyspace_hlc(actor->env->keyspace) + ((uint64_t)HLC_AHEAD_MS << 16);
     node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), actor->hlc_bound);
     return true;
 }
@@ -129,6 +129,6 @@ bool actor_extend_hlc(struct actor *actor)
 void actor_mark_clean_stop(struct actor *actor)
 {
     ASSERT(actor->env->state == NODE_STOPPING);
-    node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), quorum_hlc(actor->env->quorum) + 1);
+    node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), keyspace_hlc(actor->env->keyspace) + 1);
     node_env_put_meta(actor->env, BYTES_LITERAL("clean"), "1", 1);
 }

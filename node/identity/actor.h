@@ -35,7 +35,7 @@ void actor_load(struct actor *actor, struct bytes name, struct bytes value);
 void actor_set_generation(struct actor *actor, uint64_t generation);
 /* Decide whether the stored actor is reused. Call this function after durability_check. */
 void actor_choose(struct actor *actor);
-/* Pass the chosen actor to the quorum layer, drawing a new one if necessary. */
+/* Pass the chosen actor to the keyspace, drawing a new one if necessary. */
 void actor_activate(struct actor *actor);
 /* Delete the records that describe how the previous process stopped. */
 void actor_clear_stop_marks(struct actor *actor);

@@ -419,7 +419,7 @@ static void on_missed_writes(struct duplicates *duplicates)
         duplicates->missed_first_ns = now_ns;
     }
     duplicates->missed_last_ns = now_ns;
-    quorum_effective(duplicates->env->quorum, &n, &r, &w);
+    keyspace_effective(duplicates->env->keyspace, &n, &r, &w);
     if (durability->rebuilding || n == 1 || MUTANT(duplicate_not_rebuilt) ||
         duplicates->missed_first_ns > ago_ns(duplicates, REBUILD_AFTER_MS)) {
         return;

@@ -120,7 +120,7 @@ void durability_put_insignificant(struct durability *durability, struct bytes na
 {
     ASSERT(!durability->in_insignificant_put);
     durability->in_insignificant_put = true;
-    quorum_put_meta(durability->env->quorum, name, &value); /* Calls durability_put. */
+    keyspace_put_meta(durability->env->keyspace, name, &value); /* Calls durability_put. */
     durability->in_insignificant_put = false;
 }
 
@@ -145,8 +145,8 @@ void durability_commit(struct durability *durability, uint64_t sequence)
     durability->batch_is_significant = false;
     struct effect *effect = node_env_effect(env, EFFECT_DISK_COMMIT);
     effect->disk_commit.sequence = sequence;
-    effect->disk_commit.must_sync = quorum_must_sync(env->quorum, sequence);
-    effect->disk_commit.is_deferred = quorum_is_deferred(env->quorum, sequence);
+    effect->disk_commit.must_sync = keyspace_must_sync(env->keyspace, sequence);
+    effect->disk_commit.is_deferred = keyspace_is_deferred(env->keyspace, sequence);
     effect->disk_commit.commit_marker =
         arena_copy(&env->step, &durability->marker, sizeof(durability->marker));
 }
@@ -170,7 +170,7 @@ static bool has_replicas(const struct durability *durability)
 {
     uint8_t n, r, w;
 
-    quorum_effective(durability->env->quorum, &n, &r, &w);
+    keyspace_effective(durability->env->keyspace, &n, &r, &w);
     return n > 1;
 }
 
@@ -194,7 +194,7 @@ void durability_begin_rebuild(struct durability *durability, uint32_t epoch, con
         node_env_log(env, LOG_INFO,
                      "%s. This node is a router, so no keys are lost (store epoch %u)", reason,
                      epoch);
-        quorum_on_data_loss(env->quorum, env->now, epoch);
+        keyspace_on_data_loss(env->keyspace, env->now, epoch);
         durability->marker.epoch = epoch;
         return;
     }
@@ -213,7 +213,7 @@ void durability_begin_rebuild(struct durability *durability, uint32_t epoch, con
         return; /* The remaining files may be the only copy, so they stay unchanged. */
     }
     if (!MUTANT(data_loss_serves)) {
-        quorum_on_data_loss(env->quorum, env->now, epoch);
+        keyspace_on_data_loss(env->keyspace, env->now, epoch);
     }
     durability->marker.epoch = epoch;
 }
@@ -244,11 +244,11 @@ static void begin_merge(struct durability *durability, uint32_t epoch)
 {
     struct node_env *env = durability->env;
 
-    quorum_on_unsynced_loss(env->quorum, env->now, epoch);
+    keyspace_on_unsynced_loss(env->keyspace, env->now, epoch);
     extend_synced_epochs(durability, epoch);
     durability->marker.epoch = epoch;
-    durability->rebuilding = quorum_has_lost_data(env->quorum);
-    durability->is_unsynced = quorum_loss_is_unsynced(env->quorum);
+    durability->rebuilding = keyspace_has_lost_data(env->keyspace);
+    durability->is_unsynced = keyspace_loss_is_unsynced(env->keyspace);
     node_env_mark(env, DIRTY_VIEW);
     node_env_log(env, LOG_WARNING,
                  "%s. The node serves once it has merged the copies of any other replicas "
@@ -268,7 +268,7 @@ static bool is_deadlocked(const struct durability *durability)
             return false;
         }
     }
-    return quorum_rebuild_is_deadlocked(durability->env->quorum);
+    return keyspace_rebuild_is_deadlocked(durability->env->keyspace);
 }
 
 void durability_on_tick(struct durability *durability)
@@ -287,16 +287,16 @@ void durability_on_tick(struct durability *durability)
                      "or see `ringfort help recover`");
     }
     durability->deadlocked = deadlocked;
-    if (!can_rebuild || quorum_rebuild_is_running(env->quorum)) {
+    if (!can_rebuild || keyspace_rebuild_is_running(env->keyspace)) {
         return;
     }
     durability->rebuilding = durability->is_unsynced = false;
     node_env_mark(env, DIRTY_VIEW);
-    if (quorum_has_lost_data(env->quorum)) {
+    if (keyspace_has_lost_data(env->keyspace)) {
         node_env_log(env, LOG_WARNING,
                      "this node serves again, but the rebuild of %u partitions needs an operator: "
                      "see `ringfort status`",
-                     quorum_lost_data_count(env->quorum));
+                     keyspace_lost_data_count(env->keyspace));
     } else {
         node_env_log(env, LOG_INFO,
                      "rebuild complete: all partitions have caught up, and this node serves again");
@@ -382,7 +382,7 @@ static void describe_store(struct durability *durability)
     store->bootstrapped = identity->phase >= PHASE_STORED;
     memcpy(store->cluster_id, identity->cluster_id, sizeof(store->cluster_id));
     store->boot = identity->boot;
-    store->epoch = quorum_store_epoch(durability->env->quorum, durability->members->self);
+    store->epoch = keyspace_store_epoch(durability->env->keyspace, durability->members->self);
 }
 
 bool durability_check(struct durability *durability)
@@ -428,8 +428,8 @@ bool durability_check(struct durability *durability)
         identity_raise_boot(identity, found->boot);
     }
     durability->hash = store->hash;
-    quorum_recover_sequence(env->quorum, MAX(store->commit, found != NULL ? found->commit : 0));
-    durability->durable = quorum_sequence(env->quorum) - 1;
+    keyspace_recover_sequence(env->keyspace, MAX(store->commit, found != NULL ? found->commit : 0));
+    durability->durable = keyspace_sequence(env->keyspace) - 1;
     durability->significant = store->commit;
     return true;
 }
@@ -438,7 +438,7 @@ void durability_apply_result(struct durability *durability)
 {
     struct node_env *env = durability->env;
     uint16_t self = durability->members->self;
-    uint32_t epoch = quorum_store_epoch(env->quorum, self);
+    uint32_t epoch = keyspace_store_epoch(env->keyspace, self);
 
     ASSERT(env->state == NODE_IDENTIFYING);
     ASSERT(durability->result != DURABILITY_MISMATCH);
@@ -452,20 +452,20 @@ void durability_apply_result(struct durability *durability)
     } else if (durability->result == DURABILITY_UNSYNCED) {
         begin_merge(durability, epoch + 1);
     } else if (durability->result == DURABILITY_ACCEPTED) {
-        quorum_accept_loss(env->quorum, env->now);
-        quorum_on_store_epoch(env->quorum, env->now, self, epoch + 1);
+        keyspace_accept_loss(env->keyspace, env->now);
+        keyspace_on_store_epoch(env->keyspace, env->now, self, epoch + 1);
         durability->marker.epoch = epoch + 1;
         durability->is_accepted = true;
-        durability->rebuilding = quorum_has_lost_data(env->quorum);
+        durability->rebuilding = keyspace_has_lost_data(env->keyspace);
         (void)snprintf(durability->reason, sizeof(durability->reason),
                        "the node is merging what the other replicas have left");
         node_env_log(env, LOG_WARNING,
                      "recover: an operator has accepted the data loss, so this data directory is "
                      "treated as complete (store epoch %u)",
                      epoch + 1);
-    } else if (quorum_has_lost_data(env->quorum)) {
+    } else if (keyspace_has_lost_data(env->keyspace)) {
         durability->rebuilding = true;
-        durability->is_unsynced = quorum_loss_is_unsynced(env->quorum);
+        durability->is_unsynced = keyspace_loss_is_unsynced(env->keyspace);
         (void)snprintf(durability->reason, sizeof(durability->reason),
                        "a rebuild was in progress when the node stopped");
         node_env_log(env, LOG_WARNING, "still rebuilding: %s. %s", durability->reason,

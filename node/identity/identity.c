@@ -194,7 +194,7 @@ void identity_store_cluster(struct identity *identity, enum bootstrap_phase phas
     ASSERT(identity->pending_sequence == 0);
     ASSERT(phase > identity->phase);
     put_record(identity, phase);
-    identity->pending_sequence = quorum_sequence(identity->env->quorum);
+    identity->pending_sequence = keyspace_sequence(identity->env->keyspace);
     identity->pending_phase = phase;
 }
 

@@ -150,7 +150,7 @@ bool peer_record_check(struct peer_records *records, struct connection *connecti
                        const struct peer_record *claimed)
 {
     const struct peer_record *record = &records->items[connection->member];
-    uint32_t epoch = quorum_store_epoch(records->env->quorum, connection->member);
+    uint32_t epoch = keyspace_store_epoch(records->env->keyspace, connection->member);
     bool is_rollback = peer_record_is_rollback(record, claimed);
     /* A duplicate of the member may have announced a higher store epoch through other nodes. The
      * cluster would then ignore everything that this process sends. */

@@ -133,14 +133,14 @@ void clock_skew_load(struct clock_skew *skew, struct bytes record)
 
 void clock_skew_start(struct clock_skew *skew, uint64_t hlc_bound)
 {
-    quorum_start_wall_clock(skew->env->quorum, skew->env->now,
-                            (int64_t)(skew->has_record ? skew->stored_ms : hlc_bound >> 16));
+    keyspace_start_wall_clock(skew->env->keyspace, skew->env->now,
+                              (int64_t)(skew->has_record ? skew->stored_ms : hlc_bound >> 16));
     clock_skew_store(skew);
 }
 
 uint64_t clock_skew_confirmed_ms(const struct clock_skew *skew)
 {
-    int64_t confirmed_ms = quorum_confirmed_time_ms(skew->env->quorum, skew->env->now);
+    int64_t confirmed_ms = keyspace_confirmed_time_ms(skew->env->keyspace, skew->env->now);
 
     return (uint64_t)MIN(MAX(confirmed_ms, (int64_t)0), INT64_MAX / 4);
 }
@@ -155,7 +155,7 @@ void clock_skew_store(struct clock_skew *skew)
 /* An old record only delays removal, but one that is ahead must not outlast a crash. */
 static void observe(struct clock_skew *skew, int64_t common_ms)
 {
-    quorum_observe_wall_clock(skew->env->quorum, skew->env->now, common_ms);
+    keyspace_observe_wall_clock(skew->env->keyspace, skew->env->now, common_ms);
     if (skew->env->state == NODE_SERVING &&
         clock_skew_confirmed_ms(skew) + STORE_MS < skew->stored_ms) {
         clock_skew_store(skew);

@@ -1,6 +1,6 @@
 #include "node/peer/peer_query.h"
 
-/* This bit distinguishes the module's request numbers from those of the quorum layer. */
+/* This bit distinguishes the module's request numbers from those of the keyspace. */
 static const uint64_t REQUEST_BIT = 1ULL << 63;
 
 struct query {

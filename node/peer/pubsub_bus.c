@@ -504,7 +504,7 @@ struct published pubsub_bus_publish(struct pubsub_bus *bus, const struct publica
         return published;
     }
     if (own.order.id == 0 && (own.order.follows_count > 0 || own.share != NULL)) {
-        own.order.id = quorum_next_publication(bus->env->quorum);
+        own.order.id = keyspace_next_publication(bus->env->keyspace);
     }
     if (own.share != NULL) {
         published.large_number = publish_large(bus, &own);
@@ -581,7 +581,7 @@ void pubsub_bus_on_closed(struct pubsub_bus *bus, uint16_t member)
 /* Return a time such that this node has published the messages of its earlier transactions. */
 static uint64_t published_until_ns(const struct pubsub_bus *bus)
 {
-    uint64_t oldest_ns = quorum_oldest_transaction_ns(bus->env->quorum);
+    uint64_t oldest_ns = keyspace_oldest_transaction_ns(bus->env->keyspace);
 
     return MIN(oldest_ns, bus->env->now.ns);
 }
@@ -619,7 +619,7 @@ static void forget_delivered(struct pubsub_bus *bus, uint64_t received_ns)
         bus->arrived_ns = env->now.ns;
     }
     if (bus->arrived_ns != 0 && received_ns > bus->arrived_ns + PUBLICATION_RECENT_MS * NS_PER_MS) {
-        quorum_age_publications(env->quorum);
+        keyspace_age_publications(env->keyspace);
         bus->delivered_ns = bus->aged_ns;
         bus->aged_ns = env->now.ns;
         bus->arrived_ns = 0;

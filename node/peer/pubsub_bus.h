@@ -90,7 +90,7 @@ struct pubsub_bus {
     struct list queued;        /* The large messages that follow it, in order. */
     size_t queued_count, queued_size;
     uint64_t published_ns; /* At the last tick, all earlier transactions had ended. */
-    uint64_t aged_ns;      /* When quorum_age_publications was last called. */
+    uint64_t aged_ns;      /* When keyspace_age_publications was last called. */
     uint64_t arrived_ns;   /* When the messages from before `aged_ns` had all arrived, or 0. */
     uint64_t delivered_ns; /* See clients_io. */
     struct pubsub_stream streams[CONFIGURATION_MEMBERS_MAX];

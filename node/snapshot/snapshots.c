@@ -114,15 +114,15 @@ void snapshots_create(struct snapshots *snapshots)
     ASSERT(snapshots_are_requested(snapshots));
     struct snapshot_slot *snapshot = &snapshots->slots[find_state(snapshots, SNAPSHOT_REQUESTED)];
     snapshot->state = SNAPSHOT_HOLDING;
-    snapshot->sequence = quorum_sequence(env->quorum) - 1;
+    snapshot->sequence = keyspace_sequence(env->keyspace) - 1;
     snapshot->until_ns = node_env_after_ns(env, env->options.request_timeout_ms / LEASE_DIVISOR);
     timer_set_by(env->timers, &snapshots->timer,
                  MIN(snapshot->until_ns, node_env_after_ns(env, CHECK_MS)));
     node_env_effect(env, EFFECT_DISK_SNAPSHOT)->disk_snapshot =
         (struct effect_disk_snapshot){.number = number_of(snapshots, snapshot), .is_held = true};
     buf_init(&description, SIZE_MAX);
-    quorum_describe_snapshot(env->quorum, env->now, view_cache_get(snapshots->view)->cluster_id,
-                             snapshots->levels->required, &description);
+    keyspace_describe_snapshot(env->keyspace, env->now, view_cache_get(snapshots->view)->cluster_id,
+                               snapshots->levels->required, &description);
     reply(snapshot->waiter, buf_bytes(&description));
     buf_release(&description);
 }
@@ -181,8 +181,8 @@ static void continue_batch(void *context, struct timer *timer)
 
     if (is_paced(batch) && snapshots->env->state == NODE_SERVING &&
         snapshots->env->now.ns < snapshot->until_ns) {
-        units = quorum_begin_background_step(snapshots->env->quorum, snapshots->env->now,
-                                             &snapshots->stream, STEP_UNITS_MAX, &retry_ns);
+        units = keyspace_begin_background_step(snapshots->env->keyspace, snapshots->env->now,
+                                               &snapshots->stream, STEP_UNITS_MAX, &retry_ns);
     }
     if (units == 0) {
         timer_set(snapshots->env->timers, timer, retry_ns);
@@ -322,9 +322,9 @@ static void add_to_batch(struct snapshots *snapshots, struct snapshot_slot *snap
         bytes += entries[i].key.size + entries[i].value.size;
     }
     if (is_paced(batch)) {
-        quorum_end_background_step(snapshots->env->quorum, snapshots->env->now, &snapshots->stream,
-                                   snapshot->step_began_ns,
-                                   (scan->entries_count + bytes / KILOBYTE) / READS_PER_UNIT);
+        keyspace_end_background_step(snapshots->env->keyspace, snapshots->env->now,
+                                     &snapshots->stream, snapshot->step_began_ns,
+                                     (scan->entries_count + bytes / KILOBYTE) / READS_PER_UNIT);
     }
     if (!snapshot_batch_add(batch, entries, scan->entries_count, scan->more) &&
         snapshots->env->now.ns < snapshot->until_ns && snapshots->env->state == NODE_SERVING) {

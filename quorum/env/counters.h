@@ -5,7 +5,7 @@
  * `./dev docs`. The rows have these forms:
  *
  *   STORED(name, ...)           A field that a module updates.
- *   SAMPLED(name, value, ...)   A field that quorum_stats() sets to `value`.
+ *   SAMPLED(name, value, ...)   A field that keyspace_stats() sets to `value`.
  *   MEMBER(name, member, ...)   An array element or a histogram that the struct declares itself.
  *   FAMILY(type, metric, help)  A Prometheus metric whose series are the next rows.
  *   TITLE(text)                 A heading of the metrics reference.
@@ -45,7 +45,7 @@
     MEMBER(ops_increment, ops[OP_INCREMENT], COUNTER, RINGFORT, NULL, "Increments started here.") \
     STORED(ops_forwarded, COUNTER, RINGFORT, "ringfort_operations_forwarded_total", \
         "Single-key operations forwarded to a replica.") \
-    SAMPLED(requests_in_flight, quorum->env.requests_in_flight, GAUGE, RINGFORT, \
+    SAMPLED(requests_in_flight, keyspace->env.requests_in_flight, GAUGE, RINGFORT, \
         "ringfort_operations_in_flight", \
         "Single-key operations that this node is coordinating or forwarding.") \
     FAMILY(COUNTER, "ringfort_operation_failures_total", \
@@ -117,7 +117,7 @@
     STORED(txn_refused, COUNTER, TRANSACTIONS, "result=refused", \
         "Transactions of this node's clients that were not applied for any other reason, such " \
         "as a missing quorum.") \
-    SAMPLED(txn_in_flight, quorum->scheduler.programs_count, GAUGE, TRANSACTIONS, \
+    SAMPLED(txn_in_flight, keyspace->scheduler.programs_count, GAUGE, TRANSACTIONS, \
         "ringfort_transactions_in_flight", \
         "Transactions that are queued or running on this node.") \
     STORED(txn_forwarded, COUNTER, TRANSACTIONS, "ringfort_transactions_forwarded_total", \
@@ -138,71 +138,71 @@
         "Attempts of this node that needed a second round.") \
     STORED(txn_recoveries, COUNTER, TRANSACTIONS, "ringfort_transaction_recoveries_total", \
         "Attempts that this node had to decide because their coordinator did not.") \
-    SAMPLED(txn_locks, quorum->vnode.locks.count, GAUGE, TRANSACTIONS, \
+    SAMPLED(txn_locks, keyspace->vnode.locks.count, GAUGE, TRANSACTIONS, \
         "ringfort_transaction_locks", "Keys on this node that transactions have locked.") \
-    SAMPLED(txn_blocked_locks, locks_count_blocked(&quorum->vnode.locks), GAUGE, \
+    SAMPLED(txn_blocked_locks, locks_count_blocked(&keyspace->vnode.locks), GAUGE, \
         TRANSACTIONS, "ringfort_transaction_blocked_locks", \
         "Those of the locks whose transaction lacks a quorum.") \
-    SAMPLED(txn_oldest_lock_ms, locks_oldest_ns(&quorum->vnode.locks) / NS_PER_MS, \
+    SAMPLED(txn_oldest_lock_ms, locks_oldest_ns(&keyspace->vnode.locks) / NS_PER_MS, \
         GAUGE, TRANSACTIONS, "ringfort_transaction_oldest_lock_age_seconds", \
         "Age of the oldest lock, or 0.") \
-    SAMPLED(txn_entries, quorum->txn.voter.entries.by_id.count, GAUGE, TRANSACTIONS, \
+    SAMPLED(txn_entries, keyspace->txn.voter.entries.by_id.count, GAUGE, TRANSACTIONS, \
         "ringfort_transaction_entries", \
         "Attempts that this node remembers until all their voters have confirmed the outcome.") \
-    SAMPLED(txn_entries_bytes, quorum->txn.voter.entries.size, GAUGE, TRANSACTIONS, \
+    SAMPLED(txn_entries_bytes, keyspace->txn.voter.entries.size, GAUGE, TRANSACTIONS, \
         "ringfort_transaction_entries_bytes", "Memory of those attempts.") \
-    SAMPLED(txn_receipts, quorum->txn.voter.receipts.count, GAUGE, TRANSACTIONS, \
+    SAMPLED(txn_receipts, keyspace->txn.voter.receipts.count, GAUGE, TRANSACTIONS, \
         "ringfort_transaction_receipts", \
         "Replies of forwarded transactions that this node keeps in case they are repeated.") \
-    SAMPLED(txn_receipts_bytes, quorum->txn.voter.receipts.size, GAUGE, TRANSACTIONS, \
+    SAMPLED(txn_receipts_bytes, keyspace->txn.voter.receipts.size, GAUGE, TRANSACTIONS, \
         "ringfort_transaction_receipts_bytes", "Memory of those replies.") \
     \
     TITLE("Records") \
     FAMILY(COUNTER, "ringfort_cache_lookups_total", "Lookups in the record cache.") \
-    SAMPLED(cache_hits, quorum->vnode.store.cache.hits, COUNTER, RINGFORT, "result=hit", \
+    SAMPLED(cache_hits, keyspace->vnode.store.cache.hits, COUNTER, RINGFORT, "result=hit", \
         "Records found in the record cache.") \
-    SAMPLED(cache_misses, quorum->vnode.store.cache.misses, COUNTER, RINGFORT, "result=miss", \
+    SAMPLED(cache_misses, keyspace->vnode.store.cache.misses, COUNTER, RINGFORT, "result=miss", \
         "Records not found in the record cache.") \
-    SAMPLED(cache_bytes, quorum->vnode.store.cache.bytes, GAUGE, RINGFORT, "ringfort_cache_bytes", \
+    SAMPLED(cache_bytes, keyspace->vnode.store.cache.bytes, GAUGE, RINGFORT, "ringfort_cache_bytes", \
         "Size of the record cache.") \
-    SAMPLED(cache_entries, quorum->vnode.store.cache.count, GAUGE, RINGFORT, NULL, \
+    SAMPLED(cache_entries, keyspace->vnode.store.cache.count, GAUGE, RINGFORT, NULL, \
         "Records in the record cache.") \
     STORED(records_read, COUNTER, RINGFORT, NULL, "Records read from the store individually.") \
     STORED(scan_pages_read_ahead, COUNTER, RINGFORT, NULL, \
         "Pages of SCAN and KEYS that this replica had begun to read before they were requested.") \
     STORED(records_scanned, COUNTER, RINGFORT, NULL, \
         "Records read from the store in range scans.") \
-    SAMPLED(disk_reads_in_flight, quorum->vnode.store.loads_count, GAUGE, RINGFORT, \
+    SAMPLED(disk_reads_in_flight, keyspace->vnode.store.loads_count, GAUGE, RINGFORT, \
         "ringfort_disk_reads_in_flight", "Records that are being read from the store.") \
-    SAMPLED(waiting_for_fsync, quorum->vnode.commit.waiters_count, GAUGE, RINGFORT, \
+    SAMPLED(waiting_for_fsync, keyspace->vnode.commit.waiters_count, GAUGE, RINGFORT, \
         "ringfort_fsync_waiters", "Operations and messages that are waiting for a sync.") \
     STORED(corrupt_records, COUNTER, RINGFORT, "ringfort_corrupt_records_total", \
         "Records that failed their checksum.") \
-    SAMPLED(records_quarantined, quorum->vnode.quarantine.records.count, GAUGE, NONE, NULL, \
+    SAMPLED(records_quarantined, keyspace->vnode.quarantine.records.count, GAUGE, NONE, NULL, \
         "Records that are currently unreadable.") \
     STORED(log_entries, GAUGE, RINGFORT, NULL, "Entries of the dot log in memory.") \
     STORED(log_bytes, GAUGE, RINGFORT, "ringfort_dot_log_bytes", \
         "Size in memory of the log from which anti-entropy finds missed writes.") \
-    SAMPLED(log_archive_entries, quorum->vnode.vnodes.archive.entries, GAUGE, RINGFORT, NULL, \
+    SAMPLED(log_archive_entries, keyspace->vnode.vnodes.archive.entries, GAUGE, RINGFORT, NULL, \
         "Entries of the dot log that are kept on disk for replicas, backups or consumers.") \
-    SAMPLED(log_archive_bytes, quorum->vnode.vnodes.archive.bytes, GAUGE, RINGFORT, \
+    SAMPLED(log_archive_bytes, keyspace->vnode.vnodes.archive.bytes, GAUGE, RINGFORT, \
         "ringfort_dot_log_archive_bytes", "Size of the dot log on disk.") \
-    SAMPLED(log_archive_bytes_max, log_archive_bytes_max(&quorum->vnode.vnodes), GAUGE, RINGFORT, \
+    SAMPLED(log_archive_bytes_max, log_archive_bytes_max(&keyspace->vnode.vnodes), GAUGE, RINGFORT, \
         "ringfort_dot_log_archive_limit_bytes", \
         "Limit of the dot log on disk: log-max-bytes, or less while the disk is nearly full.") \
     STORED(log_archive_written, COUNTER, RINGFORT, NULL, \
         "Entries of the dot log that were moved from memory to disk.") \
     STORED(log_archive_bytes_read, COUNTER, RINGFORT, NULL, \
         "Bytes of the dot log that were read from disk.") \
-    SAMPLED(log_segments, quorum->vnode.vnodes.segments.count, GAUGE, RINGFORT, NULL, \
+    SAMPLED(log_segments, keyspace->vnode.vnodes.segments.count, GAUGE, RINGFORT, NULL, \
         "Segments of the dot log.") \
     STORED(log_truncated, COUNTER, RINGFORT, "ringfort_dot_log_truncated_entries_total", \
         "Log entries dropped at log-max-bytes. A replica that missed them needs a " \
         "partition transfer.") \
-    SAMPLED(log_holds, quorum->vnode.vnodes.holds.count, GAUGE, RINGFORT, \
+    SAMPLED(log_holds, keyspace->vnode.vnodes.holds.count, GAUGE, RINGFORT, \
         "ringfort_dot_log_holds", \
         "Cursors of backups and consumers that hold the dot log, one for each partition.") \
-    SAMPLED(oldest_cursor_age_s, holds_oldest_ms(&quorum->vnode.vnodes) / 1000, GAUGE, RINGFORT, \
+    SAMPLED(oldest_cursor_age_s, holds_oldest_ms(&keyspace->vnode.vnodes) / 1000, GAUGE, RINGFORT, \
         "ringfort_oldest_cursor_age_seconds", \
         "Age of the oldest cursor of a backup or consumer. Its hold ends at log-hold-max-age-s.") \
     STORED(changes_keys_sent, COUNTER, RINGFORT, "ringfort_changes_keys_total", \
@@ -222,18 +222,18 @@
         "Evictions that found their key changed, or had no quorum.") \
     STORED(eviction_records_read, COUNTER, RINGFORT, NULL, \
         "Records and entries of the due index that were read to find keys to evict.") \
-    SAMPLED(expiry_lag_ms, sweep_schedule_lag_ms(&quorum->vnode.schedule), GAUGE, RINGFORT, NULL, \
+    SAMPLED(expiry_lag_ms, sweep_schedule_lag_ms(&keyspace->vnode.schedule), GAUGE, RINGFORT, NULL, \
         "How long the oldest expired key has been waiting for its deletion.") \
     STORED(tombstones_deferred, COUNTER, RINGFORT, "ringfort_tombstones_deferred_total", \
         "Tombstones that were queued on disk, because their queue in memory was full.") \
-    SAMPLED(flush_undo_bytes, quorum->kept.stored_size, GAUGE, RINGFORT, \
+    SAMPLED(flush_undo_bytes, keyspace->kept.stored_size, GAUGE, RINGFORT, \
         "ringfort_flush_undo_bytes", \
         "Flushed records that this node stores for ringfort undo-flush, before compression.") \
     STORED(flush_undo_shortages, COUNTER, RINGFORT, "ringfort_flush_undo_shortages_total", \
         "Times that this node has given up those records early, for lack of disk space.") \
     STORED(due_entries_read, COUNTER, RINGFORT, NULL, \
         "Entries of the due index that background tasks have processed.") \
-    SAMPLED(page_gc_pending, page_gc_pending(&quorum->page_gc), GAUGE, RINGFORT, \
+    SAMPLED(page_gc_pending, page_gc_pending(&keyspace->page_gc), GAUGE, RINGFORT, \
         "ringfort_collections_pending_deletion", \
         "Collections that the page collector is working on; at least 1 while any is waiting.") \
     STORED(page_gc_collections_checked, COUNTER, RINGFORT, NULL, \
@@ -255,12 +255,12 @@
         "Hints merged into a later hint for the same key.") \
     STORED(hints_rejected, COUNTER, HINTS, "event=rejected", "Hints rejected.") \
     STORED(hints_corrupt, COUNTER, HINTS, "event=corrupt", "Hints found corrupt.") \
-    SAMPLED(hints_pending, quorum->hints.count, GAUGE, HINTS, "ringfort_hints_pending", \
+    SAMPLED(hints_pending, keyspace->hints.count, GAUGE, HINTS, "ringfort_hints_pending", \
         "Hints that are stored here and not yet delivered: those stored or recovered, less " \
         "those delivered, merged or corrupt.") \
-    SAMPLED(hints_pending_bytes, quorum->hints.bytes, GAUGE, HINTS, \
+    SAMPLED(hints_pending_bytes, keyspace->hints.bytes, GAUGE, HINTS, \
         "ringfort_hints_pending_bytes", "Size of the pending hints.") \
-    SAMPLED(hints_oldest_ms, (uint64_t)hints_oldest_ms(&quorum->hints), GAUGE, NONE, NULL, \
+    SAMPLED(hints_oldest_ms, (uint64_t)hints_oldest_ms(&keyspace->hints), GAUGE, NONE, NULL, \
         "Unix time at which the oldest pending hint was stored, or 0.") \
     \
     TITLE("Repair") \
@@ -369,7 +369,7 @@
         "Partitions in which a disk scan found damage.") \
     STORED(scrub_undecided, GAUGE, NONE, NULL, "Partitions whose only two replicas differ.") \
     STORED(scrub_corrupt_vnodes, COUNTER, REPAIR, NULL, "Vnodes found corrupt.") \
-    SAMPLED(scrub_rebuilds_pending, quorum->vnode.health.corrupt_count, GAUGE, REPAIR, \
+    SAMPLED(scrub_rebuilds_pending, keyspace->vnode.health.corrupt_count, GAUGE, REPAIR, \
         "ringfort_scrub_rebuilds_pending", "Corrupt vnodes that are waiting for a rebuild.") \
     STORED(scrub_rebuilds_completed, COUNTER, REPAIR, NULL, \
         "Corrupt vnodes that have been rebuilt.") \

@@ -48,7 +48,7 @@ struct env {
     uint64_t newest_epoch;             /* The highest epoch of any partition. */
     uint64_t replica_changes; /* Increases whenever a partition gets new replicas; never 0. */
     uint64_t sharing_changes; /* `replica_changes` at the last members_find_sharing. */
-    uint64_t status_changes;  /* See quorum_status_changes. */
+    uint64_t status_changes;  /* See keyspace_status_changes. */
     uint8_t n, r, w;          /* The effective defaults. */
     uint8_t replicas_max;     /* The replica count of the partition that has the most. */
 

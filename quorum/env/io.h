@@ -24,7 +24,7 @@ enum {
     QUORUM_FAMILY_DUE = 4,
 };
 
-/* The equal ranges of slots of quorum_shrinkage: those of the records, then those of the separate
+/* The equal ranges of slots of keyspace_shrinkage: those of the records, then those of the separate
  * payloads. */
 enum { QUORUM_RANGES_COUNT = 2048 };
 
@@ -80,14 +80,14 @@ struct quorum_io {
     /* Optional: return true if large messages, in either direction, may be delaying the small ones
      * on the link to `member`. */
     bool (*link_is_busy)(void *context, uint16_t member);
-    /* Read one record of the data family; quorum_on_read delivers the result. */
+    /* Read one record of the data family; keyspace_on_read delivers the result. */
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
-    /* Scan the data family in the key range [from, to); quorum_on_scan delivers the result. With
+    /* Scan the data family in the key range [from, to); keyspace_on_scan delivers the result. With
      * `skips_pages`, it may leave out separate payloads, and the pages of a slot after the first.
      */
     void (*scan)(void *context, uint64_t id, struct bytes from, struct bytes to,
                  uint32_t entries_max, uint32_t bytes_max, bool skips_pages);
-    /* Scan another family in the key range [from, to); quorum_on_scan delivers the result. */
+    /* Scan another family in the key range [from, to); keyspace_on_scan delivers the result. */
     void (*scan_family)(void *context, uint64_t id, int family, struct bytes from, struct bytes to,
                         uint32_t entries_max, uint32_t bytes_max);
     /* Write a record in the open batch, or delete it if `value` is NULL. */
@@ -111,7 +111,7 @@ struct quorum_io {
     /* `member` knows a newer epoch of the partition. The node should fetch the configuration and
      * apply it after the current step. The call repeats until then. May be NULL. */
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);
-    /* quorum_suspect_waits has increased. The function must not call the quorum. May be NULL. */
+    /* keyspace_suspect_waits has increased. The function must not call the quorum. May be NULL. */
     void (*suspect_wait)(void *context);
     /* Requests of this node wait for a commit that is making progress here. The function must not
      * call the quorum. May be NULL. */
@@ -126,7 +126,7 @@ struct quorum_io {
     void (*purge_program)(void *context, const struct purge *purge, struct buf *program);
     /* Such a program has committed with `result`, which may come from a peer. */
     struct purge_result (*purged)(void *context, const struct txn_result *result);
-    /* A key of quorum_subscribe may have changed. */
+    /* A key of keyspace_subscribe may have changed. */
     void (*key_changed)(void *context, struct bytes key);
     /* Handle an event of client-side caching (keyspace/notify/feed_event.h). May be NULL if the
      * feed consumer is never started. */

@@ -28,11 +28,11 @@ enum { CUTOFF_MARGIN_MS = 2000 };
 /* The cut-off of one command. It belongs to the caller of an operation or a transaction, and must
  * stay valid until the result has been delivered. */
 struct cutoff {
-    /* The caller sets these. If a transaction is in flight, it then calls quorum_on_cutoff. */
+    /* The caller sets these. If a transaction is in flight, it then calls keyspace_on_cutoff. */
     uint64_t at_ns; /* Monotonic; UINT64_MAX while the client is there. It only moves earlier. */
     bool wants_replies; /* The client may have closed only its sending side. */
 
-    /* The quorum layer sets these. */
+    /* The keyspace sets these. */
     bool has_upload; /* An operation has begun to upload its value, which can outlast `at_ns`. */
     uint64_t job_id; /* The job that has the transaction, or 0. */
 };

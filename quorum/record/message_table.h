@@ -349,7 +349,7 @@ STRUCT(message_omitted, true,
 
 /* The query phase: asks a replica what it holds of the key. */
 MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
-        replica_on_message, &quorum->replica, true,
+        replica_on_message, &keyspace->replica, true,
     FIELD_LIST(1, dot, dots)             /* The versions that the coordinator holds. */
     FIELD_NUMBER(2, uint64_t, wall_ms)   /* The sender's wall clock, in Unix ms. */
     FIELD_NUMBER(3, bool, want_payloads) /* Include the values of the other versions. */
@@ -363,7 +363,7 @@ MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
 
 /* The difference between the replica's record and the coordinator's. */
 MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
-        on_response, quorum, true,
+        on_response, keyspace, true,
     FIELD_LIST(1, version, versions)       /* The versions that the coordinator did not list. */
     FIELD_BYTES(2, statuses) /* One enum dot_status per requested dot; empty if all are held. */
     FIELD_POINTER(3, message_vector, vector) /* The replica's dot set. */
@@ -382,7 +382,7 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
 
 /* A replicated write of the key. */
 MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
-        replica_on_message, &quorum->replica, write_has_payloads(it),
+        replica_on_message, &keyspace->replica, write_has_payloads(it),
     /* The first version is the new one. Any others are what an increment or a TTL update has read,
      * and are applied as read repair. A TTL update that travels alone can omit the payload; a
      * replica that lacks the value replies REFUSE_VALUE. */
@@ -399,7 +399,7 @@ MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
 
 /* Read repair of the key. The dots of the versions do not enter the dot set. */
 MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
-        replica_on_message, &quorum->replica, repair_has_payloads(it),
+        replica_on_message, &keyspace->replica, repair_has_payloads(it),
     /* From feature level 2, values can omit their payloads. A replica that lacks such a version
      * replies REFUSE_VALUE. */
     FIELD_LIST(1, version, versions)
@@ -412,19 +412,19 @@ MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
 /* These writes, read repairs and hints are durable at the sender. This is also a yes to TXN_PREPARE
  * and TXN_ACCEPT, and the confirmation of TXN_LEARN. */
 MESSAGE(20, ACKS, acks, NO_KEY, EPOCH_ANY,
-        on_acks, quorum, true,
+        on_acks, keyspace, true,
     FIELD_NUMBERS(1, uint64_t, ids) /* Of the requests. */)
 
 /* The sender cannot serve the request. A refused FORWARD was never applied, even if the reason is
  * unknown. */
 MESSAGE(21, REFUSE, refusal, NO_KEY, EPOCH_NOTED,
-        on_refuse, quorum, true,
+        on_refuse, keyspace, true,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255)
     FIELD_NUMBER(2, uint16_t, blocking_partition) /* REFUSE_BLOCKED: it has no quorum. */)
 
 /* Anti-entropy: the durable dot sets of partitions that both members replicate. */
 MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
-        anti_entropy_on_report, &quorum->anti_entropy, true,
+        anti_entropy_on_report, &keyspace->anti_entropy, true,
     FIELD_LIST(1, message_vector, vectors)
     FIELD_LIST(2, message_catching_up, catching_up) /* Those of them that are catching up. */
     FIELD_LIST(3, message_report_digest, digests) /* Of the receiver's last reports. */
@@ -435,7 +435,7 @@ MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
 
 /* Anti-entropy: asks for the writes that a dot set lacks. */
 MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
-        missed_writes_on_request, &quorum->vnode.store, true,
+        missed_writes_on_request, &keyspace->vnode.store, true,
     FIELD_POINTER(1, message_vector, vector, .min = 1)
     /* The response should have at most this many keys, and about as many kilobytes. 0: any size. */
     FIELD_NUMBER(2, uint32_t, units_max))
@@ -444,7 +444,7 @@ MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
  * most 512 keys or 256 KB, but at least one key, and at most 8,192 further dots. It omits the
  * values whose dots the request had. */
 MESSAGE(24, PULL_RESPONSE, pull_response, NO_KEY, EPOCH_SAME,
-        pull_on_response, &quorum->anti_entropy, true,
+        pull_on_response, &keyspace->anti_entropy, true,
     FIELD_POINTER(1, message_vector, vector, .min = 1)
     FIELD_LIST(2, message_logged, logged) /* Further dots of these keys, from the log. */
     FIELD_LIST(3, message_key, keys)
@@ -454,7 +454,7 @@ MESSAGE(24, PULL_RESPONSE, pull_response, NO_KEY, EPOCH_SAME,
 
 /* Asks a replica to coordinate an operation on the key. It is never forwarded again. */
 MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,
-        coordinator_on_forward, &quorum->coordinator, true,
+        coordinator_on_forward, &keyspace->coordinator, true,
     FIELD_STRUCT(1, op, op, .min = 1) /* Without its key. */
     /* The sender's monotonic clock; 0: unknown. A write older than its timeout is not started. */
     FIELD_NUMBER(2, uint64_t, sent_ms)
@@ -467,12 +467,12 @@ MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,
 
 /* The result of a forwarded operation. */
 MESSAGE_OF(26, RESULT, result, op_result, KEY, EPOCH_ANY,
-           coordinator_on_result, &quorum->coordinator)
+           coordinator_on_result, &keyspace->coordinator)
 
 /* SCAN: asks for the keys in a range. A position is slot << 32 | hash. The header names the
  * partition in the range that has the newest epoch. */
 MESSAGE(27, SCAN, scan, NO_KEY, EPOCH_ANY,
-        key_scan_on_request, &quorum->key_scans, true,
+        key_scan_on_request, &keyspace->key_scans, true,
     /* If not empty, the keys of `position` up to this one are skipped. */
     FIELD_BYTES(1, after, .is_valid = is_key)
     FIELD_NUMBER(2, uint64_t, position)
@@ -490,7 +490,7 @@ MESSAGE(27, SCAN, scan, NO_KEY, EPOCH_ANY,
 
 /* SCAN: one page of keys. */
 MESSAGE(28, SCAN_PAGE, scan_page, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env, true,
+        pending_on_response, &keyspace->env, true,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
     /* If not empty, the page ends with this key, inside its first position. */
     FIELD_BYTES(2, last, .is_valid = is_key)
@@ -500,24 +500,24 @@ MESSAGE(28, SCAN_PAGE, scan_page, NO_KEY, EPOCH_ANY,
 
 /* DBSIZE: asks for the key counts of some partitions. */
 MESSAGE(29, COUNT, count, NO_KEY, EPOCH_ANY,
-        dbsize_on_request, &quorum->dbsize, true,
+        dbsize_on_request, &keyspace->dbsize, true,
     FIELD_NUMBERS(1, uint16_t, partitions))
 
 /* DBSIZE: the sum of the requested counts. */
 MESSAGE(30, COUNT_RESPONSE, count_response, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env, true,
+        pending_on_response, &keyspace->env, true,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
     FIELD_LIST(2, message_key_count, counts)                /* By database. */)
 
 /* The store epochs that the sender knows. This is the first data message of a connection, and is
  * sent again after each change. */
 MESSAGE(31, STORE_EPOCHS, store_epochs, NO_KEY, EPOCH_NONE,
-        store_epochs_on_message, &quorum->store_epochs, true,
+        store_epochs_on_message, &keyspace->store_epochs, true,
     FIELD_LIST(1, message_store_epoch, entries))
 
 /* Partition transfer: asks for the next chunk, or for the digests of the remaining slots. */
 MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
-        transfer_send_on_request, &quorum->transfers, true,
+        transfer_send_on_request, &keyspace->transfers, true,
     /* The sender's cursor: a key, or a slot u16 and six bytes 0xff for the end of that slot. It is
      * empty at the beginning. */
     FIELD_BYTES(1, after)
@@ -540,7 +540,7 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env, true,
+        pending_on_response, &keyspace->env, true,
     FIELD_BYTES(2, last)             /* The end of the range, as a cursor, unless `complete`. */
     /* All that the sender holds, encoded as in a snapshot. See range_tombstone_put. */
     FIELD_BYTES(3, range_tombstones)
@@ -561,7 +561,7 @@ MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
 /* A write of the key, to be stored for an unreachable replica. The response is ACKS, or
  * REFUSE_BUSY if the hint store is full. */
 MESSAGE(34, HINT, hint, KEY, EPOCH_FENCED,
-        hint_on_message, &quorum->hints, have_payloads(it->versions, it->versions_count),
+        hint_on_message, &keyspace->hints, have_payloads(it->versions, it->versions_count),
     FIELD_LIST(1, version, versions, .min = 1, .max = 1)
     FIELD_LIST(2, dot, replaced)      /* As in WRITE. */
     FIELD_NUMBER(3, uint16_t, target) /* The member for which the hint is stored. */
@@ -569,7 +569,7 @@ MESSAGE(34, HINT, hint, KEY, EPOCH_FENCED,
 
 /* Asks for the slot checksums of a partition, or for permission to rebuild the sender's copy. */
 MESSAGE(35, SCRUB, scrub, NO_KEY, EPOCH_SAME,
-        scrub_on_request, &quorum->scrub, true,
+        scrub_on_request, &keyspace->scrub, true,
     FIELD_NUMBER(2, bool, wants_rebuild)
     FIELD_NUMBER(3, bool, no_majority) /* The replicas differ: the receiver should compare too. */
     /* With `wants_rebuild`: the sender wants to set its whole store aside (scrub/set_aside.h). */
@@ -580,7 +580,7 @@ MESSAGE(35, SCRUB, scrub, NO_KEY, EPOCH_SAME,
 
 /* The slot checksums of a partition, or the permission to rebuild. */
 MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
-        pending_on_response, &quorum->env, true,
+        pending_on_response, &keyspace->env, true,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
     FIELD_POINTER(2, message_vector, vector) /* The sender's dot set, only with a permission. */
     FIELD_NUMBER(3, uint64_t, digest)      /* Of the sender's dot set. */
@@ -594,7 +594,7 @@ MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
 /* Asks a voter to check and lock its keys of one part of an attempt. The response is ACKS for a
  * plain yes, and otherwise TXN_VOTE. record/attempt.h has the encodings. */
 MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
-        txn_protocol_on_message, &quorum->txn, true,
+        txn_protocol_on_message, &keyspace->txn, true,
     FIELD_BYTES(1, header, .min = 1)
     FIELD_BYTES(2, items, .min = 1) /* Their number as a varint, and then each of them. */
     FIELD_NUMBER(3, uint32_t, number) /* Of the part, from 0. */
@@ -610,7 +610,7 @@ MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
 
 /* A no to TXN_PREPARE, or with the reason 0 a yes that names publications. */
 MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
-        txn_protocol_on_vote, &quorum->txn,
+        txn_protocol_on_vote, &keyspace->txn,
         it->reason != OUTCOME_UNCERTAIN,
     FIELD_NUMBER(1, enum outcome, reason, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_NUMBERS(2, uint32_t, stale, .max = TXN_PART_ITEMS_MAX) /* Stale or locked items. */
@@ -625,7 +625,7 @@ MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
  * is 0, the response is ACKS, once the outcome is durably applied. A message with neither says that
  * the attempt is making progress; releases before 2.3 ignore that. */
 MESSAGE(39, TXN_LEARN, txn_learn, NO_KEY, EPOCH_ANY,
-        txn_protocol_on_message, &quorum->txn, true,
+        txn_protocol_on_message, &keyspace->txn, true,
     FIELD_NUMBER(1, uint16_t, coordinator, .max = CONFIGURATION_MEMBERS_MAX - 1)
     FIELD_NUMBER(2, uint64_t, stamp) /* With the coordinator, the id of the attempt. */
     FIELD_NUMBER(3, enum txn_verdict, outcome, .max = TXN_COMMIT) /* 0 none, 1 abort, 2 commit. */
@@ -636,12 +636,12 @@ MESSAGE(39, TXN_LEARN, txn_learn, NO_KEY, EPOCH_ANY,
 
 /* All voters have applied the outcomes of these attempts, and may forget them. */
 MESSAGE(40, TXN_DONE, txn_done, NO_KEY, EPOCH_ANY,
-        txn_protocol_on_message, &quorum->txn, true,
+        txn_protocol_on_message, &keyspace->txn, true,
     FIELD_BYTES(1, ids) /* For each: coordinator varint, stamp u64. */)
 
 /* Asks a replica for its copy of the key, for a transaction. */
 MESSAGE(41, TXN_READ, txn_read, KEY, EPOCH_ANY,
-        txn_read_on_message, &quorum->txn, true,
+        txn_read_on_message, &keyspace->txn, true,
     FIELD_NUMBER(1, bool, wants_latest) /* The replica first reads the key through a quorum. */
     FIELD_NUMBER(2, uint32_t, left_ms, .max = 3600 * 1000) /* The time until the deadline. */
     FIELD_NUMBER(3, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */
@@ -651,7 +651,7 @@ MESSAGE(41, TXN_READ, txn_read, KEY, EPOCH_ANY,
 
 /* The response to TXN_READ. */
 MESSAGE(42, TXN_RECORD, txn_record, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env, true,
+        pending_on_response, &keyspace->env, true,
     FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_STRUCT(2, txn_record, record)
     FIELD_NUMBER(3, uint16_t, blocking_partition) /* As in TXN_VOTE. */
@@ -660,7 +660,7 @@ MESSAGE(42, TXN_RECORD, txn_record, NO_KEY, EPOCH_ANY,
 
 /* Asks a member to coordinate transactions, in order. */
 MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
-        txn_scheduler_on_message, &quorum->scheduler, true,
+        txn_scheduler_on_message, &keyspace->scheduler, true,
     FIELD_LIST(1, message_program, programs, .min = 1, .max = TXN_JOB_PROGRAMS_MAX)
     FIELD_STRINGS(2, keys, .is_valid = is_txn_key) /* The keys that they are known to use. */
     FIELD_NUMBER(3, uint8_t, hops, .min = 1) /* How often they have been forwarded. */
@@ -678,7 +678,7 @@ MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
 
 /* The results of forwarded transactions, or a refusal to run them. */
 MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,
-        txn_scheduler_on_message, &quorum->scheduler, true,
+        txn_scheduler_on_message, &keyspace->scheduler, true,
     /* One per transaction, unless they are declined. */
     FIELD_LIST(1, txn_result, results, .max = TXN_JOB_PROGRAMS_MAX)
     FIELD_NUMBER(2, bool, declined)  /* Nothing was applied, and the receiver should run them. */
@@ -689,7 +689,7 @@ MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,
 
 /* Reserves keys for a transaction that keeps conflicting. `request` identifies the reservation. */
 MESSAGE(45, TXN_RESERVE, txn_reserve, NO_KEY, EPOCH_NONE,
-        txn_scheduler_on_message, &quorum->scheduler, true,
+        txn_scheduler_on_message, &keyspace->scheduler, true,
     FIELD_NUMBER(1, int64_t, started_ms)  /* The Unix ms at which the transaction began. */
     FIELD_NUMBER(2, uint32_t, hold_ms)    /* The duration; 0 releases the reservation. */
     FIELD_NUMBER(3, uint32_t, keys_count) /* A large reservation is sent in parts. */
@@ -700,28 +700,28 @@ MESSAGE(45, TXN_RESERVE, txn_reserve, NO_KEY, EPOCH_NONE,
 
 /* Subscribes to the changes of the key. `request` identifies the subscription. */
 MESSAGE(46, SUBSCRIBE, subscribe, KEY, EPOCH_ANY,
-        notifier_on_message, &quorum->notifier, true,
+        notifier_on_message, &keyspace->notifier, true,
     FIELD_NUMBER(1, uint64_t, changes) /* As in the last NOTIFY that the sender has received. */)
 
 /* Ends a subscription. */
 MESSAGE(47, UNSUBSCRIBE, unsubscribe, KEY, EPOCH_ANY,
-        notifier_on_message, &quorum->notifier, true, )
+        notifier_on_message, &keyspace->notifier, true, )
 
 /* A subscribed key has changed. */
 MESSAGE(48, NOTIFY, notify, KEY, EPOCH_ANY,
-        subscriber_on_message, &quorum->subscriber, true,
+        subscriber_on_message, &keyspace->subscriber, true,
     FIELD_NUMBER(1, uint64_t, changes) /* The replica's count of changes. */
     FIELD_STRUCT(2, rank, rank)        /* The rank of the new value, if a transaction wrote it. */)
 
 /* Measures how long the receiver takes to respond. The response waits for no disk. */
 MESSAGE(49, PROBE, probe, NO_KEY, EPOCH_NONE,
-        snitch_on_probe, &quorum->env, true,
+        snitch_on_probe, &keyspace->env, true,
     FIELD_NUMBER(1, bool, is_response))
 
 /* The sender is doing background work, and wants to know if the receiver has clients. It
  * repeats the message every second. */
 MESSAGE(50, THROTTLE, throttle, NO_KEY, EPOCH_NONE,
-        throttle_on_message, &quorum->env, true,
+        throttle_on_message, &keyspace->env, true,
     /* Instead, the sender has clients, and the receiver should work slowly. Versions before 2.2
      * send this only while their clients are delayed, and halve their rate when they get it. */
     FIELD_NUMBER(1, bool, is_slow))
@@ -729,7 +729,7 @@ MESSAGE(50, THROTTLE, throttle, NO_KEY, EPOCH_NONE,
 /* A replicated write of each key of a batch, of which the message's key is the first. The response
  * is ACKS if no key then has another version, and otherwise REFUSE_LATE. */
 MESSAGE(51, BULK_WRITE, bulk_write, KEY, EPOCH_FENCED,
-        bulk_write_on_message, &quorum->bulk_writes,
+        bulk_write_on_message, &keyspace->bulk_writes,
         it->first.counter <= DOT_COUNTER_MAX - BULK_ENTRIES_MAX,
     /* In the order of the stored keys, for each: database u8, type u8, expiry varint, and the name
      * and the value, each after its length as a varint. */
@@ -740,7 +740,7 @@ MESSAGE(51, BULK_WRITE, bulk_write, KEY, EPOCH_FENCED,
 
 /* A request about the sender's feed of changes at the receiver. `request` identifies the feed. */
 MESSAGE(52, TRACK, track, NO_KEY, EPOCH_NONE,
-        feeds_on_message, &quorum->notifier.feeds, true,
+        feeds_on_message, &keyspace->notifier.feeds, true,
     /* 0 open, 1 close, 2 ping, 3 add a key of the header's partition, 4 remove a key, 5 remove all
      * keys, 6 add a prefix, 7 remove a prefix, 8 find a client, 9 relay `data` to a client. */
     FIELD_NUMBER(1, enum track_kind, kind, .max = TRACK_RELAY)
@@ -758,7 +758,7 @@ MESSAGE(52, TRACK, track, NO_KEY, EPOCH_NONE,
 
 /* One item of a feed of changes. `request` identifies the feed. */
 MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
-        feed_consumer_on_message, &quorum->feed_consumer, true,
+        feed_consumer_on_message, &keyspace->feed_consumer, true,
     /* 0 the feed is broken or unknown, 1 the response to a ping, 2 a key has changed, 3 a partition
      * was flushed, 4 the client is connected to the sender, 5 the client has disconnected. */
     FIELD_NUMBER(1, enum feed_kind, kind, .max = FEED_TARGET_GONE)
@@ -776,7 +776,7 @@ MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
 /* The sender's next data message belongs to a trace. A member that does not know this message still
  * handles that one. */
 MESSAGE(54, TRACE, trace, NO_KEY, EPOCH_NONE,
-        tracer_on_message, &quorum->env.tracer, true,
+        tracer_on_message, &keyspace->env.tracer, true,
     /* Identifies the trace at its origin. The top bit is set if a client waits for the trace. */
     FIELD_NUMBER(1, uint64_t, trace, .min = 1)
     FIELD_NUMBER(2, uint16_t, origin) /* The member that collects the spans. */
@@ -785,7 +785,7 @@ MESSAGE(54, TRACE, trace, NO_KEY, EPOCH_NONE,
 
 /* The spans that one traced message has caused at the sender, for the origin of the trace. */
 MESSAGE(55, TRACE_REPORT, trace_report, NO_KEY, EPOCH_NONE,
-        tracer_on_message, &quorum->env.tracer, true,
+        tracer_on_message, &keyspace->env.tracer, true,
     FIELD_NUMBER(1, uint64_t, trace)
     FIELD_LIST(2, message_span, spans, .min = 1, .max = TRACE_SPANS_MAX)
     FIELD_NUMBER(3, uint32_t, dropped_count) /* The spans that exceeded a limit. */
@@ -794,14 +794,14 @@ MESSAGE(55, TRACE_REPORT, trace_report, NO_KEY, EPOCH_NONE,
 /* The first phase of Paxos for the outcome of an attempt, which also asks for the vote. With the
  * ballot 0, it only asks the coordinator what it is doing. */
 MESSAGE(56, TXN_INQUIRE, txn_inquire, NO_KEY, EPOCH_ANY,
-        txn_protocol_on_message, &quorum->txn, true,
+        txn_protocol_on_message, &keyspace->txn, true,
     FIELD_BYTES(1, header, .min = 1)
     FIELD_NUMBER(2, uint64_t, ballot, .max = INT64_MAX)
     FIELD_NUMBER(3, uint64_t, newest_epoch) /* Of any partition, as far as the sender knows. */)
 
 /* The response to TXN_INQUIRE, or the refusal of TXN_ACCEPT. */
 MESSAGE(57, TXN_PROMISE, txn_promise, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env, true,
+        pending_on_response, &keyspace->env, true,
     FIELD_NUMBER(1, enum txn_verdict, outcome, .max = TXN_COMMIT) /* If the sender knows it. */
     FIELD_NUMBER(2, bool, abstains)   /* The sender is no voter, or has lost its log since. */
     FIELD_NUMBER(3, bool, is_granted) /* The ballot is promised. */
@@ -815,7 +815,7 @@ MESSAGE(57, TXN_PROMISE, txn_promise, NO_KEY, EPOCH_ANY,
 
 /* The second phase of Paxos. The response is ACKS or TXN_PROMISE. */
 MESSAGE(58, TXN_ACCEPT, txn_accept, NO_KEY, EPOCH_ANY,
-        txn_protocol_on_message, &quorum->txn, true,
+        txn_protocol_on_message, &keyspace->txn, true,
     FIELD_BYTES(1, header, .min = 1)
     FIELD_NUMBER(2, uint64_t, ballot, .max = INT64_MAX) /* 0 is the coordinator's. */
     FIELD_NUMBER(3, enum txn_verdict, proposal, .min = TXN_ABORT, .max = TXN_COMMIT)
@@ -823,7 +823,7 @@ MESSAGE(58, TXN_ACCEPT, txn_accept, NO_KEY, EPOCH_ANY,
 
 /* The sizes of the partitions whose deletes the sender runs, and that the receiver lacks. */
 MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
-        dataset_on_message, &quorum->dataset, true,
+        dataset_on_message, &keyspace->dataset, true,
     /* The entries of a partition are adjacent. Its other databases are empty. */
     FIELD_LIST(1, message_size, sizes)
     /* By database: the keys that the sender has evicted since its start. Missing ones are 0. */
@@ -835,7 +835,7 @@ MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
 
 /* Clients of the sender have used keys of which the receiver is a replica. */
 MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
-        access_on_message, &quorum->access, true,
+        access_on_message, &keyspace->access, true,
     /* For each use: whether it restores the key, discards the earlier uses and replaces the value
      * (1 bit each), the slot (14 bits), the hash of the key (32 bits) and the database (4 bits).
      * Version 2.0 ignores the first two bits. */
@@ -845,19 +845,19 @@ MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
 
 /* Change stream: asks which cursors lack writes of the receiver. */
 MESSAGE(61, POLL, poll, NO_KEY, EPOCH_ANY,
-        cursor_poll_on_request, &quorum->vnode, true,
+        cursor_poll_on_request, &keyspace->vnode, true,
     FIELD_BYTES(1, name, .max = 1 + CURSOR_NAME_MAX) /* Empty: a summary of every name. */)
 
 /* Change stream: the sender's copies of the cursors, compared with its dot sets. */
 MESSAGE(62, POLL_RESPONSE, poll_response, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env, true,
+        pending_on_response, &keyspace->env, true,
     FIELD_NUMBERS(1, uint16_t, examined) /* The partitions of which it is a ready replica. */
     FIELD_LIST(2, message_due, due)
     FIELD_LIST(3, cursor_summary, summaries) /* Of those in which it is the first one. */)
 
 /* Change stream: the keys that follow the cursor of CHANGES. */
 MESSAGE(63, CHANGES_PAGE, changes_page, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env, true,
+        pending_on_response, &keyspace->env, true,
     FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_BYTES(2, cursor) /* The one that follows the keys; empty: the cursor has not moved. */
     FIELD_LIST(3, changed_key, keys)
@@ -865,7 +865,7 @@ MESSAGE(63, CHANGES_PAGE, changes_page, NO_KEY, EPOCH_ANY,
 
 /* Change stream: asks a replica for the keys that follow a cursor. */
 MESSAGE(64, CHANGES, changes, NO_KEY, EPOCH_ANY,
-        change_source_on_request, &quorum->change_source, true,
+        change_source_on_request, &keyspace->change_source, true,
     FIELD_BYTES(1, cursor, .min = 1) /* record/cursor.h has the encoding. */
     FIELD_NUMBER(2, uint32_t, keys_max)
     FIELD_BYTES(3, extra_key, .is_valid = is_key) /* An internal key that is reported too. */)
@@ -873,17 +873,17 @@ MESSAGE(64, CHANGES, changes, NO_KEY, EPOCH_ANY,
 /* A value that a later WRITE, FORWARD or TXN_PREPARE names. The receiver keeps it in memory. The
  * response is ACKS or REFUSE_BUSY. From feature level 2, like the next two messages. */
 MESSAGE(65, UPLOAD, upload, NO_KEY, EPOCH_NONE,
-        upload_on_value, &quorum->env, true,
+        upload_on_value, &keyspace->env, true,
     FIELD_BYTES(1, value, .min = 1))
 
 /* The receiver may forget the UPLOAD with this `request`. */
 MESSAGE(66, UPLOAD_END, upload_end, NO_KEY, EPOCH_NONE,
-        upload_on_end, &quorum->env, true, )
+        upload_on_end, &keyspace->env, true, )
 
 /* Requests of the receiver wait for something that is making progress: for large messages on a
  * link, or for a commit. */
 MESSAGE(67, IN_TRANSIT, in_transit, NO_KEY, EPOCH_NONE,
-        on_in_transit, quorum, true,
+        on_in_transit, keyspace, true,
     FIELD_NUMBERS(1, uint64_t, ids)
     FIELD_NUMBERS(2, uint16_t, pulls) /* The partitions of PULLs, which have no ids. */
     FIELD_NUMBER(3, enum transit_cause, cause, .max = TRANSIT_LOCK) /* Before 2.3: always 0. */)
@@ -892,7 +892,7 @@ MESSAGE(67, IN_TRANSIT, in_transit, NO_KEY, EPOCH_NONE,
  * The sender gives it to a third member, which passes it on. The header has the partition, the
  * request and the flags of the inner message. From feature level 3. */
 MESSAGE(68, RELAY, relay, NO_KEY, EPOCH_ANY,
-        on_relay, quorum, it->sender != it->receiver,
+        on_relay, keyspace, it->sender != it->receiver,
     FIELD_NUMBER(1, uint16_t, sender)
     FIELD_NUMBER(2, uint16_t, receiver)
     FIELD_NUMBER(3, uint64_t, admitted)    /* The configuration that added the sender. */

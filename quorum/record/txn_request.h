@@ -2,7 +2,7 @@
  *
  * A transaction is an opaque program. Any node may execute the program, several times if necessary,
  * through quorum_io.txn_execute. The writes of at most one execution are applied, and the caller
- * receives the output of that execution. The quorum layer knows nothing about Redis commands. */
+ * receives the output of that execution. The keyspace knows nothing about Redis commands. */
 #pragma once
 
 #include "base/bytes.h"
@@ -24,7 +24,7 @@ struct txn_token {
     struct bytes owner; /* TXN_TOKEN_OWNER_SIZE bytes that identify the user, or empty. */
 };
 
-/* The request is borrowed for the duration of quorum_query. */
+/* The request is borrowed for the duration of keyspace_query. */
 struct txn_request {
     struct bytes program;
     /* Further parts of the program, which the caller counts in the memory budget. May be NULL. */

@@ -22,7 +22,7 @@ struct transfers;
  * only shrink `leaving` and change the fallbacks. All members in `replicas` must exist. */
 void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
                           const struct replica_sets *replicas);
-/* See quorum_correct_initial_replicas. */
+/* See keyspace_correct_initial_replicas. */
 void handoff_correct_initial_replicas(struct transfers *transfers, uint16_t partition,
                                       const struct replica_sets *replicas);
 /* Begin the vnode's next handoff step (join, drain or cleanup), unless it has a transfer

@@ -96,7 +96,7 @@ struct store {
     uint64_t large_bytes_read;
     struct preloads preloads;
     uint64_t uncached_sequence; /* The last batch with a write that bypassed the cache. */
-    uint64_t shrinkage[QUORUM_RANGES_COUNT]; /* See quorum_shrinkage. */
+    uint64_t shrinkage[QUORUM_RANGES_COUNT]; /* See keyspace_shrinkage. */
 };
 
 /* Free all memory. Waiters are dropped without a callback. */

@@ -531,11 +531,11 @@ static void report_if_small(const struct call *call)
 {
     const struct command *command = call->command;
     bool accesses_data = command_accesses_data(command) || command->in_multi == IN_MULTI_EXEC;
-    struct quorum *quorum = clients_quorum(call->clients);
+    struct keyspace *keyspace = clients_keyspace(call->clients);
 
-    if (quorum != NULL && accesses_data && command->path != PATH_BLOCKING &&
+    if (keyspace != NULL && accesses_data && command->path != PATH_BLOCKING &&
         MAX(call->value_bytes, (uint64_t)call->request_size) <= TXN_BULK_SIZE) {
-        quorum_note_small_request(quorum);
+        keyspace_note_small_request(keyspace);
     }
 }
 

@@ -333,16 +333,16 @@ struct clients_io {
     void (*pause)(void *context, uint64_t client, bool on);
     /* Start a query to the cluster. */
     void (*query)(void *context, const struct cluster_query *query);
-    /* Subscribe to the changes of an encoded key; see quorum_subscribe. The reports arrive through
-     * clients_on_key_changed. Return false if there are too many subscriptions. */
+    /* Subscribe to the changes of an encoded key; see keyspace_subscribe. The reports arrive
+     * through clients_on_key_changed. Return false if there are too many subscriptions. */
     bool (*subscribe)(void *context, struct bytes key);
     /* End a subscription. */
     void (*unsubscribe)(void *context, struct bytes key);
-    /* Return the quorum layer, or NULL if there is none. */
-    struct quorum *(*quorum)(void *context);
+    /* Return the keyspace, or NULL if there is none. */
+    struct keyspace *(*keyspace)(void *context);
     /* Report whether the replicas of the slots first..last are known to be identical. */
     void (*verify)(void *context, uint32_t first, uint32_t last, struct verify_result *out);
-    /* Scrub the partitions first..last; see quorum_scrub. */
+    /* Scrub the partitions first..last; see keyspace_scrub. */
     uint32_t (*scrub)(void *context, uint16_t first, uint16_t last);
     /* Start or cancel a compaction of the whole store. shell_stats shows the new state at once. */
     void (*compact)(void *context, bool starts);

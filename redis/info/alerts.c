@@ -587,7 +587,7 @@ static void check_member(struct collector *to, uint16_t index, bool awaited, boo
 {
     const struct cluster_view *view = to->view;
     const struct view_member *member = &view->members[index];
-    const struct quorum *quorum = clients_quorum(to->clients);
+    const struct keyspace *keyspace = clients_keyspace(to->clients);
 
     if (member->live) {
         check_space(to, member, awaited);
@@ -612,7 +612,7 @@ static void check_member(struct collector *to, uint16_t index, bool awaited, boo
                          "the node and then remove or replace it",
                          member->name));
     }
-    if (member->live && quorum != NULL && quorum_evicts_for_disk(quorum, index)) {
+    if (member->live && keyspace != NULL && keyspace_evicts_for_disk(keyspace, index)) {
         add(to, ALERT_DISK_EVICTION,
             arena_printf(to->arena,
                          "%s evicts keys for lack of disk space: free disk space on it, or set a "

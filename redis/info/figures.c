@@ -61,8 +61,8 @@ static uint64_t eta_ms(uint32_t eta_s)
 static void take_partitions(struct clients *clients, struct figures *figures)
 {
     const struct cluster_view *view = figures->view;
-    struct quorum *quorum = clients_quorum(clients);
-    size_t count = quorum != NULL ? strlen(view->map) : 0;
+    struct keyspace *keyspace = clients_keyspace(clients);
+    size_t count = keyspace != NULL ? strlen(view->map) : 0;
     struct partition_state *partitions =
         ARENA_ARRAY(&clients->arena, struct partition_state, count);
     bool rebuilding[CONFIGURATION_MEMBERS_MAX] = {false};
@@ -71,15 +71,15 @@ static void take_partitions(struct clients *clients, struct figures *figures)
         rebuilding[i] = view->members[i].rebuilding;
     }
     for (size_t p = 0; p < count; p++) {
-        struct partition_state state = quorum_partition_state(quorum, (uint16_t)p, rebuilding);
+        struct partition_state state = keyspace_partition_state(keyspace, (uint16_t)p, rebuilding);
         figures->partitions_under_replicated += state.healthy < state.replicas;
         figures->partitions_unavailable += !state.available;
         partitions[p] = state;
     }
     figures->cluster_partitions = count;
     figures->partition_states = partitions;
-    if (quorum != NULL) {
-        quorum_replica_stats(quorum, &figures->replicas);
+    if (keyspace != NULL) {
+        keyspace_replica_stats(keyspace, &figures->replicas);
     }
 }
 
@@ -93,7 +93,7 @@ static const char *region_name(struct clients *clients, const char *rack)
 static void take_regions(struct clients *clients, struct figures *figures)
 {
     const struct cluster_view *view = figures->view;
-    const struct quorum *quorum = clients_quorum(clients);
+    const struct keyspace *keyspace = clients_keyspace(clients);
     struct region_figures *regions =
         ARENA_ARRAY(&clients->arena, struct region_figures, view->members_count);
 
@@ -109,7 +109,7 @@ static void take_regions(struct clients *clients, struct figures *figures)
         }
         if (region == end) {
             struct unconfirmed lag =
-                quorum != NULL ? quorum_region_lag(quorum, i) : (struct unconfirmed){0};
+                keyspace != NULL ? keyspace_region_lag(keyspace, i) : (struct unconfirmed){0};
             *region = (struct region_figures){.name = region_name(clients, member->rack),
                                               .lag_writes = lag.writes,
                                               .lag_ms = lag.age_ms};

@@ -218,7 +218,7 @@ static void put_users(const struct writer *writer)
 static void put_member(const struct writer *writer, uint16_t index)
 {
     const struct view_member *member = &writer->figures->view->members[index];
-    const struct quorum *quorum = clients_quorum(writer->clients);
+    const struct keyspace *keyspace = clients_keyspace(writer->clients);
     struct label_values values = {.first = member->name};
     enum metric_source source = writer->metric->source;
 
@@ -233,7 +233,8 @@ static void put_member(const struct writer *writer, uint16_t index)
         buf_printf(writer->out, "%.3f\n", (double)member->wall_ahead_ms / 1000);
     } else {
         ASSERT(source == SOURCE_MEMBER_PING);
-        uint64_t us = quorum != NULL && member->live ? quorum_member_ping_us(quorum, index) : 0;
+        uint64_t us =
+            keyspace != NULL && member->live ? keyspace_member_ping_us(keyspace, index) : 0;
         put_sample(writer, values, us > 0 ? us : FIGURE_UNKNOWN);
     }
 }

@@ -376,14 +376,14 @@ void redis_sections_put_stats(struct clients *clients, enum listener_mode listen
 void redis_sections_put_keyspace(struct clients *clients, const struct count_result *counts,
                                  struct buf *out)
 {
-    const struct quorum *quorum = clients_quorum(clients);
+    const struct keyspace *keyspace = clients_keyspace(clients);
     uint64_t ttl_ms[QUORUM_DATABASES] = {0};
 
     if (counts == NULL || counts->outcome != OUTCOME_DONE) {
         return;
     }
-    if (quorum != NULL) {
-        quorum_average_ttl(quorum, ttl_ms);
+    if (keyspace != NULL) {
+        keyspace_average_ttl(keyspace, ttl_ms);
     }
     for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
         if (counts->keys[i] > 0) {

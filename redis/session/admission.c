@@ -698,9 +698,9 @@ bool admission_has_spare(const struct call *call)
 
 uint32_t admission_stalled_count(const struct clients *clients)
 {
-    const struct quorum *quorum = clients_quorum(clients);
+    const struct keyspace *keyspace = clients_keyspace(clients);
 
-    return quorum != NULL ? quorum_suspect_waits(quorum) : 0;
+    return keyspace != NULL ? keyspace_suspect_waits(keyspace) : 0;
 }
 
 uint32_t admission_window(const struct clients *clients)

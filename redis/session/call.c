@@ -503,14 +503,14 @@ void calls_send_held(struct session *session)
 
 void calls_on_cutoff(struct session *session, uint64_t at_ns)
 {
-    struct quorum *quorum = clients_quorum(session->clients);
+    struct keyspace *keyspace = clients_keyspace(session->clients);
 
     LIST_FOR (item, &session->calls.list) {
         struct cutoff *cutoff = &CONTAINER_OF(item, struct call, link)->cutoff;
         cutoff->at_ns = MIN(cutoff->at_ns, at_ns);
         cutoff->wants_replies = session->cutoff.wants_replies;
         if (cutoff->job_id != 0) {
-            quorum_on_cutoff(quorum, session->clients->now, cutoff);
+            keyspace_on_cutoff(keyspace, session->clients->now, cutoff);
         }
     }
 }

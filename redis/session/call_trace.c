@@ -62,9 +62,9 @@ static bool is_sampled(const struct invocation *in)
 /* Return NULL unless the node is serving. A starting node may replace its quorum. */
 static struct tracer *tracer_of(const struct clients *clients)
 {
-    struct quorum *quorum = clients_quorum(clients);
+    struct keyspace *keyspace = clients_keyspace(clients);
 
-    return quorum != NULL && clients_view(clients)->serving ? quorum_tracer(quorum) : NULL;
+    return keyspace != NULL && clients_view(clients)->serving ? keyspace_tracer(keyspace) : NULL;
 }
 
 static void choose_ids(const struct invocation *in, struct trace_request *request)

@@ -7,18 +7,18 @@ const struct cluster_view *clients_view(const struct clients *clients)
     return clients->io.view(clients->io.context);
 }
 
-struct quorum *clients_quorum(const struct clients *clients)
+struct keyspace *clients_keyspace(const struct clients *clients)
 {
-    return clients->io.quorum != NULL ? clients->io.quorum(clients->io.context) : NULL;
+    return clients->io.keyspace != NULL ? clients->io.keyspace(clients->io.context) : NULL;
 }
 
 const struct dataset_totals *clients_dataset(const struct clients *clients)
 {
     static const struct dataset_totals EMPTY = {.bytes = DATASET_EMPTY_BYTES,
                                                 .peak_bytes = DATASET_EMPTY_BYTES};
-    struct quorum *quorum = clients_quorum(clients);
+    struct keyspace *keyspace = clients_keyspace(clients);
 
-    return quorum != NULL ? quorum_dataset(quorum) : &EMPTY;
+    return keyspace != NULL ? keyspace_dataset(keyspace) : &EMPTY;
 }
 
 bool clients_event_is_long(struct clients *clients)
@@ -42,8 +42,8 @@ void clients_log(const struct clients *clients, enum log_level level, const char
 struct causal_token_binding clients_token_binding(const struct clients *clients, struct bytes key)
 {
     const struct cluster_view *view = clients_view(clients);
-    struct quorum *quorum = clients_quorum(clients);
-    uint64_t hlc = quorum != NULL ? quorum_hlc(quorum) : 0;
+    struct keyspace *keyspace = clients_keyspace(clients);
+    uint64_t hlc = keyspace != NULL ? keyspace_hlc(keyspace) : 0;
 
     return (struct causal_token_binding){
         .cluster_id = view->cluster_id,

@@ -191,8 +191,8 @@ struct clients {
 /* Return this node's view of the cluster. The view is borrowed until the current event ends. */
 const struct cluster_view *clients_view(const struct clients *clients);
 /* Return the replication layer, or NULL in a test that runs without one. */
-struct quorum *clients_quorum(const struct clients *clients);
-/* Return quorum_dataset, or the figures of an empty cluster if there is no replication layer. */
+struct keyspace *clients_keyspace(const struct clients *clients);
+/* Return keyspace_dataset, or the figures of an empty cluster if there is no replication layer. */
 const struct dataset_totals *clients_dataset(const struct clients *clients);
 /* Return the monotonic time in ns and store it in clients->clock_ns. Unlike clients->now, this
  * clock advances during an event. */

@@ -21,8 +21,8 @@ static bool is_paced(const struct options *options, uint8_t database)
 
 bool maxmemory_refuses(const struct clients *clients, uint8_t database)
 {
-    return has_limit(clients->options, database) && clients_quorum(clients) != NULL &&
-           quorum_is_out_of_memory(clients_quorum(clients), database);
+    return has_limit(clients->options, database) && clients_keyspace(clients) != NULL &&
+           keyspace_is_out_of_memory(clients_keyspace(clients), database);
 }
 
 bool maxmemory_refuses_request(const struct session *session)
@@ -32,8 +32,8 @@ bool maxmemory_refuses_request(const struct session *session)
     if (session->multi == NULL || multi_queue_is_running(session->multi)) {
         return maxmemory_refuses(clients, session->database);
     }
-    return clients->options->maxmemory != 0 && clients_quorum(clients) != NULL &&
-           quorum_is_out_of_memory(clients_quorum(clients), LIMIT_CLUSTER);
+    return clients->options->maxmemory != 0 && clients_keyspace(clients) != NULL &&
+           keyspace_is_out_of_memory(clients_keyspace(clients), LIMIT_CLUSTER);
 }
 
 /* Return the time within which every node's size reflects a delete. */
@@ -63,7 +63,7 @@ void maxmemory_on_freed(const struct call *call, uint64_t bytes)
     struct clients *clients = call->clients;
     struct maxmemory *state = &clients->maxmemory;
 
-    if (bytes == 0 || clients_quorum(clients) == NULL) {
+    if (bytes == 0 || clients_keyspace(clients) == NULL) {
         return;
     }
     uint64_t period = clients->now.ns / settle_ns(clients);
@@ -73,8 +73,8 @@ void maxmemory_on_freed(const struct call *call, uint64_t bytes)
         state->period = period;
     }
     state->freed_bytes[0] += MIN(bytes, BYTES_MAX - state->freed_bytes[0]);
-    if (quorum_is_near_refusal(clients_quorum(clients),
-                               state->freed_bytes[0] + state->freed_bytes[1])) {
+    if (keyspace_is_near_refusal(clients_keyspace(clients),
+                                 state->freed_bytes[0] + state->freed_bytes[1])) {
         state->room_ns = clients->now.ns;
         if (call->session != NULL) {
             call->session->deleted_ns = clients->now.ns;
@@ -124,9 +124,9 @@ bool maxmemory_admits(struct session *session)
     struct maxmemory *state = &clients->maxmemory;
     uint8_t database = session->database;
 
-    if (!is_paced(clients->options, database) || clients_quorum(clients) == NULL ||
-        quorum_admit_write(clients_quorum(clients), clients->now, database,
-                           session->input.request_size, state->running_bytes[database])) {
+    if (!is_paced(clients->options, database) || clients_keyspace(clients) == NULL ||
+        keyspace_admit_write(clients_keyspace(clients), clients->now, database,
+                             session->input.request_size, state->running_bytes[database])) {
         return true;
     }
     state->retry.fire = on_retry;

@@ -212,11 +212,11 @@ static bool has_no_touch(const struct call *call)
 
 void operation_record_use(const struct call *call, struct key_use use)
 {
-    struct quorum *quorum = clients_quorum(call->clients);
+    struct keyspace *keyspace = clients_keyspace(call->clients);
 
-    if (quorum != NULL && use.kind != KEY_USE_NONE &&
+    if (keyspace != NULL && use.kind != KEY_USE_NONE &&
         !(use.kind == KEY_USE_ACCESS && has_no_touch(call))) {
-        quorum_touch(quorum, call->clients->now, use);
+        keyspace_touch(keyspace, call->clients->now, use);
     }
 }
 
@@ -497,7 +497,7 @@ static bool is_lookup(const struct call *call, const struct op *op)
     return op->kind == OP_GET && command->first != 0 && !command->traits.reporting.no_lookup;
 }
 
-/* The time in which a call had nothing in flight is no wait for the quorum layer. */
+/* The time in which a call had nothing in flight is no wait for the keyspace. */
 static void begin_wait(struct call *call)
 {
     if (call->pending == 0) {
@@ -509,9 +509,9 @@ static void begin_wait(struct call *call)
  * pause of the process. */
 static bool is_overdue(const struct call *call)
 {
-    const struct quorum *quorum = clients_quorum(call->clients);
+    const struct keyspace *keyspace = clients_keyspace(call->clients);
 
-    return quorum != NULL && quorum_is_overdue(quorum, call->arrived_ns);
+    return keyspace != NULL && keyspace_is_overdue(keyspace, call->arrived_ns);
 }
 
 static bool is_cut_off(const struct call *call)

@@ -167,7 +167,7 @@ static void deliver(struct tracking_client *client, struct bytes names, struct r
         invalidations_break_redirect(client);
     }
     if (is_remote) { /* A target that had another user may have the client's user by now. */
-        feed_consumer_relay(quorum_feed_consumer(clients_quorum(clients), clients->now),
+        feed_consumer_relay(keyspace_feed_consumer(clients_keyspace(clients), clients->now),
                             (uint16_t)member, target, user, names);
     }
 }

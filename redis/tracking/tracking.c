@@ -65,7 +65,7 @@ struct round_waiter {
 
 static struct feed_consumer *consumer_of(struct clients *clients)
 {
-    return quorum_feed_consumer(clients_quorum(clients), clients->now);
+    return keyspace_feed_consumer(clients_keyspace(clients), clients->now);
 }
 
 static struct tracking_client *client_at(struct list *item)

@@ -147,5 +147,5 @@ void tracking_on_write(struct call *call, const struct tracked_write *write);
 void tracking_poll(struct clients *clients);
 /* Invalidate everything, because a client of this node has flushed a database. */
 void tracking_on_flush(struct clients *clients);
-/* Handle an event of the quorum layer. The result is that of quorum_io.feed_event. */
+/* Handle an event of the keyspace. The result is that of quorum_io.feed_event. */
 bool tracking_on_event(struct clients *clients, const struct feed_event *event);

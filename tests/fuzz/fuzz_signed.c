@@ -101,14 +101,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fuzz_node_start(&node, &options, storage, NULL, 0);
     fuzz_client_open(&node, CLIENT, LISTENER_STANDALONE);
     (void)ask(&node, BYTES_LITERAL("SET k old\r\n"), 1);
-    uint64_t began_ms = quorum_hlc(node_quorum(node.host->core)) >> 16;
+    uint64_t began_ms = keyspace_hlc(node_keyspace(node.host->core)) >> 16;
     buf_init(&request, SIZE_MAX);
     put_request(&node, mode, said, &request);
     fuzz_mark(replies_have_error(ask(&node, buf_bytes(&request), 1)) ? MARK_REFUSED : mode);
     (void)ask(&node, BYTES_LITERAL("RF.SESSION\r\nRF.GET k\r\nINCR k\r\nRF.WITH R 1 GET k\r\n"), 4);
     (void)ask(&node, BYTES_LITERAL("MSET k 1 j 1\r\nSET k new\r\nRF.SESSION\r\n"), 3);
     ASSERT(bytes_equal(ask(&node, BYTES_LITERAL("GET k\r\n"), 1), BYTES_LITERAL("$3\r\nnew\r\n")));
-    ASSERT(quorum_hlc(node_quorum(node.host->core)) >> 16 <= began_ms + 3601 * 1000);
+    ASSERT(keyspace_hlc(node_keyspace(node.host->core)) >> 16 <= began_ms + 3601 * 1000);
     buf_release(&request);
     fuzz_node_release(&node);
     storage_close(storage);

@@ -131,10 +131,12 @@ static bool are_in_step(const struct sim *sim, struct bytes stored)
     bool same = true;
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes && same; i++) {
-        const struct quorum *quorum = node_is_up(sim, i) ? node_quorum(sim->nodes[i].core) : NULL;
+        const struct keyspace *keyspace =
+            node_is_up(sim, i) ? node_keyspace(sim->nodes[i].core) : NULL;
         uint16_t partition = (uint16_t)invariants_partition(sim, stored);
-        bool whole = quorum != NULL && quorum_transfer_reason(quorum, partition) == TRANSFER_NONE;
-        const struct dotset *clock = whole ? quorum_dotset(quorum, partition) : NULL;
+        bool whole =
+            keyspace != NULL && keyspace_transfer_reason(keyspace, partition) == TRANSFER_NONE;
+        const struct dotset *clock = whole ? keyspace_dotset(keyspace, partition) : NULL;
         if (first == NULL) {
             first = clock;
         }

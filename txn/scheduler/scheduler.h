@@ -42,7 +42,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
 /* Free all memory. Jobs are dropped without a callback, and the protocol must call no waiter
  * afterwards. */
 void txn_scheduler_release(struct txn_scheduler *scheduler);
-/* Start a transaction: see quorum_query. A request that is refused, because it is too large or
+/* Start a transaction: see keyspace_query. A request that is refused, because it is too large or
  * too much is in flight, gets its result before this function returns. */
 void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_request *request,
                          struct callback waiter);
@@ -58,5 +58,5 @@ void txn_scheduler_on_cutoff(struct txn_scheduler *scheduler, const struct cutof
 void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected);
 /* Return true if no job or delayed write is in flight. */
 bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler);
-/* See quorum_oldest_transaction_ns. */
+/* See keyspace_oldest_transaction_ns. */
 uint64_t txn_scheduler_oldest_ns(const struct txn_scheduler *scheduler);

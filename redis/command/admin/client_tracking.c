@@ -50,7 +50,7 @@ static bool parse_target(struct invocation *in, struct bytes text, struct reques
     const struct cluster_view *view = clients_view(in->clients);
     uint64_t member = client_id_member((uint64_t)id);
     if (request->lookup == LOOKUP_MISSING || id == 0 || member == view->self ||
-        member >= view->members_count || clients_quorum(in->clients) == NULL) {
+        member >= view->members_count || clients_keyspace(in->clients) == NULL) {
         return fail(in, ERROR_NO_TARGET);
     }
     request->unknown_target = (uint64_t)id;
@@ -165,8 +165,8 @@ static enum run turn_on(struct invocation *in, struct request *request)
     if (!check_modes(in, request) || !check_prefixes(in, request)) {
         return RUN_REPLIED;
     }
-    if (clients_quorum(in->clients) == NULL) {
-        reply_error(&in->reply, "ERR tracking needs a quorum layer, which this process lacks");
+    if (clients_keyspace(in->clients) == NULL) {
+        reply_error(&in->reply, "ERR tracking needs a keyspace, which this process lacks");
         return RUN_REPLIED;
     }
     if (request->options.bcast && request->prefixes_count == 0) {

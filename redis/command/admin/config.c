@@ -621,15 +621,15 @@ static bool apply_tls(struct invocation *in, const struct options_tls *tls, stru
 /* Replace the node's options, and wake the work that sleeps according to the old ones. */
 static void apply_options(struct clients *clients, const struct options *options)
 {
-    struct quorum *quorum = clients_quorum(clients);
+    struct keyspace *keyspace = clients_keyspace(clients);
     struct options *old = mem_alloc(sizeof(*old));
 
     *old = *clients->options;
     *clients->options = *options;
     limits_on_options_changed(clients);
     admission_on_options_changed(clients);
-    if (quorum != NULL) {
-        quorum_on_options_changed(quorum, clients->now, old);
+    if (keyspace != NULL) {
+        keyspace_on_options_changed(keyspace, clients->now, old);
     }
     mem_free(old);
 }

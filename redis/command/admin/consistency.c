@@ -80,7 +80,7 @@ static const char *token_error(enum causal_token_result result)
 enum run run_rf_session(struct invocation *in)
 {
     struct session *session = in->session;
-    struct quorum *quorum = clients_quorum(in->clients);
+    struct keyspace *keyspace = clients_keyspace(in->clients);
     struct causal_token_binding cluster =
         clients_token_binding(in->clients, (struct bytes){NULL, 0});
     struct guarantees restored = {.count = 0};
@@ -100,8 +100,8 @@ enum run run_rf_session(struct invocation *in)
     if (session->guarantees == NULL) {
         session->guarantees = mem_alloc_zero(1, sizeof(*session->guarantees));
     }
-    if (quorum != NULL) { /* The session's next writes must be newer than all that it has seen. */
-        quorum_observe_hlc(quorum, guarantees_newest(&restored));
+    if (keyspace != NULL) { /* The session's next writes must be newer than all that it has seen. */
+        keyspace_observe_hlc(keyspace, guarantees_newest(&restored));
     }
     if (has_token) {
         *session->guarantees = restored;

@@ -111,17 +111,17 @@ static void collect(void *context, const struct kept_flush *flush)
 bool flush_summary_respond(struct clients *clients, struct bytes request, struct buf *out)
 {
     struct survey_response response = survey_begin_response(request, out);
-    const struct quorum *quorum = clients_quorum(clients);
+    const struct keyspace *keyspace = clients_keyspace(clients);
     struct collector collector = {clients_view(clients),
                                   .keep_ms = options_flush_undo_s(clients->options) * 1000ULL};
     struct buf item;
 
-    if (response.request.failed || quorum == NULL) {
+    if (response.request.failed || keyspace == NULL) {
         return !response.request.failed;
     }
     buf_init(&collector.tallies, SIZE_MAX);
     buf_init(&item, SIZE_MAX);
-    quorum_visit_flushes(quorum, collect, &collector);
+    keyspace_visit_flushes(keyspace, collect, &collector);
     struct tally *tallies = (struct tally *)(void *)collector.tallies.data;
     size_t count = merge(tallies, collector.tallies.size / sizeof(*tallies));
     for (size_t i = 0; i < count; i++) {

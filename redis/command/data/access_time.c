@@ -5,10 +5,10 @@
 struct key_access access_time_of(const struct clients *clients, struct bytes key,
                                  int64_t written_ms)
 {
-    struct quorum *quorum = clients_quorum(clients);
+    struct keyspace *keyspace = clients_keyspace(clients);
 
-    return quorum != NULL ? quorum_access(quorum, *clients->io.now, key, written_ms)
-                          : (struct key_access){.used_ms = written_ms};
+    return keyspace != NULL ? keyspace_access(keyspace, *clients->io.now, key, written_ms)
+                            : (struct key_access){.used_ms = written_ms};
 }
 
 struct key_access access_time_of_result(const struct clients *clients, struct bytes key,

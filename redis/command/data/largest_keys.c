@@ -22,14 +22,14 @@ bool largest_keys_respond(struct clients *clients, struct bytes request, struct 
 {
     struct survey_response response = survey_begin_response(request, out);
     uint8_t database = reader_u8(&response.request);
-    const struct quorum *quorum = clients_quorum(clients);
+    const struct keyspace *keyspace = clients_keyspace(clients);
     struct large_key keys[LARGEST_KEYS_MAX];
     struct key_parts parts;
 
     if (response.request.failed || database >= QUORUM_DATABASES) {
         return false;
     }
-    unsigned count = quorum == NULL ? 0 : quorum_largest_keys(quorum, database, keys);
+    unsigned count = keyspace == NULL ? 0 : keyspace_largest_keys(keyspace, database, keys);
     for (unsigned i = 0; i < count; i++) {
         if (key_decode(keys[i].key, &parts) == OK) {
             survey_put(&response, keys[i].size, parts.user);

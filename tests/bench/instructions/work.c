@@ -307,7 +307,7 @@ static void fill_sorted_set(struct cluster *cluster)
 /* Advance `foreign_key` to the next key of which the first node is no replica. */
 static void find_foreign_key(struct cluster *cluster)
 {
-    const struct env *env = &node_quorum(cluster->hosts[0].core)->env;
+    const struct env *env = &node_keyspace(cluster->hosts[0].core)->env;
     struct arena arena;
 
     arena_init(&arena, 256);
@@ -352,7 +352,7 @@ static uint64_t commits_count(const struct cluster *cluster)
 
     for (unsigned i = 0; i < cluster->hosts_count; i++) {
         struct quorum_stats stats;
-        quorum_stats(node_quorum(cluster->hosts[i].core), &stats);
+        keyspace_stats(node_keyspace(cluster->hosts[i].core), &stats);
         count += stats.txn_batches;
     }
     return count;

@@ -58,8 +58,8 @@ static void io_send(void *context, unsigned source, const struct kept_request *r
     }
     buf_put_be32(out, 0);
     if (request->action == KEPT_LIST) {
-        struct quorum *quorum = (struct quorum *)(uintptr_t)node_quorum(host->core);
-        kept_flushes_on_request(&quorum->kept, request, (struct callback){on_list, out, 0});
+        struct keyspace *keyspace = (struct keyspace *)(uintptr_t)node_keyspace(host->core);
+        kept_flushes_on_request(&keyspace->kept, request, (struct callback){on_list, out, 0});
     } else {
         ASSERT(request->action == KEPT_SCAN);
         scan(host, request);

@@ -11,7 +11,7 @@ static inline void replicas_step(struct node *core, struct now now, uint16_t par
                                  const struct replica_sets *replicas, struct effects *effects)
 {
     node_env_begin_step(&core->env, now);
-    quorum_set_replicas(core->env.quorum, now, partition, replicas);
+    keyspace_set_replicas(core->env.keyspace, now, partition, replicas);
     link_flush(&core->links);
     /* An immediate timer event makes the node compute its real deadline. */
     *effects = (struct effects){core->env.effects, core->env.effects_count, now.ns, true};

@@ -71,7 +71,7 @@ static uint64_t conflicts_of(const struct world *world)
 
     for (unsigned i = 0; i < world->cluster.hosts_count; i++) {
         if (world->cluster.hosts[i].core != NULL) {
-            quorum_stats(world->cluster.hosts[i].core->env.quorum, &stats);
+            keyspace_stats(world->cluster.hosts[i].core->env.keyspace, &stats);
             sum += stats.txn_retries;
         }
     }

@@ -258,7 +258,7 @@ void print_evictions(struct world *world)
         struct quorum_stats stats = {0};
 
         if (world->cluster.hosts[i].core != NULL) {
-            quorum_stats(world->cluster.hosts[i].core->env.quorum, &stats);
+            keyspace_stats(world->cluster.hosts[i].core->env.keyspace, &stats);
         }
         keys += stats.keys_evicted - MIN(node->evicted_printed, stats.keys_evicted);
         records +=

@@ -9,11 +9,11 @@ void print_vectors(struct world *world)
         const struct node *node = world->cluster.hosts[i].core;
         struct buf text;
 
-        if (node == NULL || node_quorum(node) == NULL) {
+        if (node == NULL || node_keyspace(node) == NULL) {
             continue;
         }
         buf_init(&text, SIZE_MAX);
-        format_vector(world, &text, &node_quorum(node)->vnode.vnodes.partitions[0].vector);
+        format_vector(world, &text, &node_keyspace(node)->vnode.vnodes.partitions[0].vector);
         print_line(world, "%s has applied%.*s", world->nodes[i].name, (int)text.size,
                    (char *)text.data);
         buf_release(&text);

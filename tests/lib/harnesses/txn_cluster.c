@@ -216,39 +216,39 @@ static void on_done(void *context, uint64_t token, const void *answer)
     outcome->record.value = arena_copy_bytes(&node->cluster->arena, result->value);
 }
 
-static enum err recover_meta(struct quorum *quorum, struct bytes name, struct bytes value)
+static enum err recover_meta(struct keyspace *keyspace, struct bytes name, struct bytes value)
 {
     uint16_t number = name.size >= 3 ? be16_at(name.data + 1) : 0;
 
     if (bytes_equal(name, BYTES_LITERAL(QUORUM_VOTE_EPOCH_RECORD))) {
-        return quorum_recover_vote_epoch(quorum, value);
+        return keyspace_recover_vote_epoch(keyspace, value);
     }
     if (name.size == 9 && name.data[0] == 't') {
-        return quorum_recover_votes(quorum, be64_at(name.data + 1), value);
+        return keyspace_recover_votes(keyspace, be64_at(name.data + 1), value);
     }
     if (name.size == 4 && name.data[0] == 'f') {
-        return quorum_recover_range_tombstone(quorum, number, name.data[3], value);
+        return keyspace_recover_range_tombstone(keyspace, number, name.data[3], value);
     }
     switch (name.size == 3 ? name.data[0] : 0) {
     case 'a':
-        return quorum_recover_log_archive(quorum, number, value);
+        return keyspace_recover_log_archive(keyspace, number, value);
     case 'c':
-        return quorum_recover_checkpoint(quorum, number, value);
+        return keyspace_recover_checkpoint(keyspace, number, value);
     case 'e':
-        return quorum_recover_store_epoch(quorum, number, value);
+        return keyspace_recover_store_epoch(keyspace, number, value);
     case 'i':
-        return quorum_recover_summary(quorum, value);
+        return keyspace_recover_summary(keyspace, value);
     case 'j':
-        return quorum_recover_journal(quorum, number, value);
+        return keyspace_recover_journal(keyspace, number, value);
     case 'l':
-        return quorum_recover_health(quorum, number, value);
+        return keyspace_recover_health(keyspace, number, value);
     case 'o':
-        return quorum_recover_handoff(quorum, number, value);
+        return keyspace_recover_handoff(keyspace, number, value);
     case 'q':
-        quorum_recover_due(quorum, number, value);
+        keyspace_recover_due(keyspace, number, value);
         return OK;
     case 's':
-        return quorum_recover_transfer(quorum, number, value);
+        return keyspace_recover_transfer(keyspace, number, value);
     default:
         return OK;
     }
@@ -267,21 +267,21 @@ static void recover(struct txn_cluster_node *node)
         struct quorum_scanned *all = table_replay(node, *family, &count).entries;
         for (const struct quorum_scanned *it = all; err == OK && it < all + count; it++) {
             if (*family == QUORUM_FAMILY_META) {
-                err = recover_meta(node->quorum, it->key, it->value);
+                err = recover_meta(node->keyspace, it->key, it->value);
             } else if (*family != QUORUM_FAMILY_LOG) {
                 table_apply(table_of(node, *family),
                             &(struct txn_cluster_write){.key = it->key, .value = it->value});
-            } else if (bytes_compare(it->key, quorum_log_tail_end()) < 0) {
-                err = quorum_recover_log(node->quorum, it->key, it->value);
+            } else if (bytes_compare(it->key, keyspace_log_tail_end()) < 0) {
+                err = keyspace_recover_log(node->keyspace, it->key, it->value);
             }
         }
         mem_free(all);
     }
     if (err == OK) {
-        err = quorum_recover_locks(node->quorum);
+        err = keyspace_recover_locks(node->keyspace);
     }
     ASSERT(err == OK);
-    quorum_recover_sequence(node->quorum, node->synced);
+    keyspace_recover_sequence(node->keyspace, node->synced);
 }
 
 /* A `lost_epoch` other than 0 is the store epoch that the node takes after the loss of its disk. */
@@ -308,22 +308,22 @@ static void start_node(struct txn_cluster_node *node, uint32_t lost_epoch)
                .removed = on_removed},
     };
 
-    node->quorum = quorum_new(&cluster->config, &options);
+    node->keyspace = keyspace_new(&cluster->config, &options);
     for (uint16_t i = 0; cluster->initial != NULL && i < TXN_CLUSTER_PARTITIONS; i++) {
-        quorum_set_initial_replicas(node->quorum, i, &cluster->initial[i]);
+        keyspace_set_initial_replicas(node->keyspace, i, &cluster->initial[i]);
     }
     if (node->starts_count++ > 0) {
         recover(node);
         if (lost_epoch != 0) {
-            quorum_on_data_loss(node->quorum, now_of(node), lost_epoch);
+            keyspace_on_data_loss(node->keyspace, now_of(node), lost_epoch);
         }
-        quorum_set_identity(node->quorum, options.actor, node->hlc + 1);
+        keyspace_set_identity(node->keyspace, options.actor, node->hlc + 1);
     }
-    quorum_start_wall_clock(node->quorum, now_of(node), now_of(node).wall_ms);
-    quorum_serve(node->quorum, now_of(node));
+    keyspace_start_wall_clock(node->keyspace, now_of(node), now_of(node).wall_ms);
+    keyspace_serve(node->keyspace, now_of(node));
     for (uint16_t i = 0; i < cluster->count; i++) {
-        if (i != node->index && (node->starts_count == 1 || cluster->nodes[i].quorum != NULL)) {
-            quorum_on_member(node->quorum, now_of(node), i, REACH_LIVE, true);
+        if (i != node->index && (node->starts_count == 1 || cluster->nodes[i].keyspace != NULL)) {
+            keyspace_on_member(node->keyspace, now_of(node), i, REACH_LIVE, true);
         }
     }
 }
@@ -390,8 +390,8 @@ struct txn_cluster *txn_cluster_new_placed(uint16_t count, const struct replica_
 void txn_cluster_free(struct txn_cluster *cluster)
 {
     for (uint16_t i = 0; i < cluster->count; i++) {
-        if (cluster->nodes[i].quorum != NULL) {
-            quorum_free(cluster->nodes[i].quorum);
+        if (cluster->nodes[i].keyspace != NULL) {
+            keyspace_free(cluster->nodes[i].keyspace);
         }
         timers_free(cluster->nodes[i].timers);
         buf_release(&cluster->nodes[i].writes);
@@ -407,7 +407,7 @@ static void read_disk(struct txn_cluster_node *node, const struct txn_cluster_ev
 
     if (event->family != QUORUM_FAMILY_DATA && event->family != QUORUM_FAMILY_DUE) {
         /* Only scrubbing reads the other families here, and it ignores their contents. */
-        quorum_on_scan(node->quorum, now, event->id, OK, NULL, 0, false /* more */);
+        keyspace_on_scan(node->keyspace, now, event->id, OK, NULL, 0, false /* more */);
         return;
     }
     struct table table = table_of(node, event->family);
@@ -416,14 +416,14 @@ static void read_disk(struct txn_cluster_node *node, const struct txn_cluster_ev
 
     if (event->entries_max == 0) {
         bool found = first < *table.count && bytes_equal(table.entries[first].key, event->from);
-        quorum_on_read(node->quorum, now, event->id, found ? OK : ERR_NOT_FOUND,
-                       found ? table.entries[first].value : (struct bytes){NULL, 0});
+        keyspace_on_read(node->keyspace, now, event->id, found ? OK : ERR_NOT_FOUND,
+                         found ? table.entries[first].value : (struct bytes){NULL, 0});
         return;
     }
     size_t count = MIN(end - first, (size_t)event->entries_max);
     const struct quorum_scanned *entries =
         arena_copy(&node->cluster->arena, &table.entries[first], count * sizeof(*entries));
-    quorum_on_scan(node->quorum, now, event->id, OK, entries, count, first + count < end);
+    keyspace_on_scan(node->keyspace, now, event->id, OK, entries, count, first + count < end);
 }
 
 static void handle(struct txn_cluster *cluster, struct txn_cluster_event event)
@@ -431,7 +431,7 @@ static void handle(struct txn_cluster *cluster, struct txn_cluster_event event)
     const struct envelope *envelope = &event.envelope;
     struct txn_cluster_node *node = &cluster->nodes[envelope->to];
 
-    if (node->quorum == NULL) {
+    if (node->keyspace == NULL) {
         return;
     }
     if (envelope->message == NULL) {
@@ -440,7 +440,7 @@ static void handle(struct txn_cluster *cluster, struct txn_cluster_event event)
     }
     enum fate fate = cluster->filter != NULL ? cluster->filter(cluster, envelope) : FATE_DELIVER;
     if (fate == FATE_DELIVER) {
-        quorum_on_message(node->quorum, now_of(node), envelope->from, envelope->message);
+        keyspace_on_message(node->keyspace, now_of(node), envelope->from, envelope->message);
     } else if (fate == FATE_PARK) {
         ASSERT(cluster->parked_count < TXN_CLUSTER_QUEUE_MAX);
         cluster->parked[cluster->parked_count++] = *envelope;
@@ -449,13 +449,13 @@ static void handle(struct txn_cluster *cluster, struct txn_cluster_event event)
 
 static void sync_disk(struct txn_cluster_node *node)
 {
-    (void)quorum_close_batch(node->quorum, now_of(node));
-    uint64_t sequence = quorum_sequence(node->quorum) - 1;
+    (void)keyspace_close_batch(node->keyspace, now_of(node));
+    uint64_t sequence = keyspace_sequence(node->keyspace) - 1;
 
     if (sequence > node->synced) {
         node->synced = sequence;
         node->synced_size = node->writes.size;
-        quorum_on_durable(node->quorum, now_of(node), sequence);
+        keyspace_on_durable(node->keyspace, now_of(node), sequence);
     }
 }
 
@@ -466,11 +466,11 @@ static uint64_t step_nodes(struct txn_cluster *cluster)
 
     for (uint16_t i = 0; i < cluster->count; i++) {
         struct txn_cluster_node *node = &cluster->nodes[i];
-        if (node->quorum == NULL) {
+        if (node->keyspace == NULL) {
             continue;
         }
         if (node->stalled) {
-            (void)quorum_close_batch(node->quorum, now_of(node));
+            (void)keyspace_close_batch(node->keyspace, now_of(node));
         } else {
             sync_disk(node);
         }
@@ -478,7 +478,7 @@ static uint64_t step_nodes(struct txn_cluster *cluster)
             timers_run(node->timers, now_of(node));
             next_ns = MIN(next_ns, timers_deadline_ns(node->timers));
         }
-        if (quorum_batch_is_open(node->quorum)) {
+        if (keyspace_batch_is_open(node->keyspace)) {
             next_ns = cluster->now_ns;
         }
     }
@@ -514,10 +514,10 @@ void txn_cluster_deliver_parked(struct txn_cluster *cluster)
 {
     for (size_t i = 0; i < cluster->parked_count; i++) {
         const struct envelope *envelope = &cluster->parked[i];
-        struct quorum *quorum = cluster->nodes[envelope->to].quorum;
-        if (quorum != NULL) {
-            quorum_on_message(quorum, now_of(&cluster->nodes[envelope->to]), envelope->from,
-                              envelope->message);
+        struct keyspace *keyspace = cluster->nodes[envelope->to].keyspace;
+        if (keyspace != NULL) {
+            keyspace_on_message(keyspace, now_of(&cluster->nodes[envelope->to]), envelope->from,
+                                envelope->message);
         }
     }
     cluster->parked_count = 0;
@@ -527,18 +527,18 @@ void txn_cluster_deliver_parked(struct txn_cluster *cluster)
 void txn_cluster_set_reach(struct txn_cluster *cluster, uint16_t node, enum reach reach)
 {
     for (uint16_t i = 0; i < cluster->count; i++) {
-        if (i != node && cluster->nodes[i].quorum != NULL) {
-            quorum_on_member(cluster->nodes[i].quorum, now_of(&cluster->nodes[i]), node, reach,
-                             false);
+        if (i != node && cluster->nodes[i].keyspace != NULL) {
+            keyspace_on_member(cluster->nodes[i].keyspace, now_of(&cluster->nodes[i]), node, reach,
+                               false);
         }
     }
 }
 
 void txn_cluster_kill(struct txn_cluster *cluster, uint16_t node, bool noticed)
 {
-    cluster->nodes[node].hlc = quorum_hlc(cluster->nodes[node].quorum);
-    quorum_free(cluster->nodes[node].quorum);
-    cluster->nodes[node].quorum = NULL;
+    cluster->nodes[node].hlc = keyspace_hlc(cluster->nodes[node].keyspace);
+    keyspace_free(cluster->nodes[node].keyspace);
+    cluster->nodes[node].keyspace = NULL;
     if (noticed) {
         txn_cluster_set_reach(cluster, node, REACH_DOWN);
     }
@@ -554,7 +554,7 @@ static void restart(struct txn_cluster_node *node, uint32_t lost_epoch)
     struct txn_cluster *cluster = node->cluster;
     size_t kept_count = 0;
 
-    if (node->quorum != NULL) {
+    if (node->keyspace != NULL) {
         txn_cluster_kill(cluster, node->index, false /* noticed */);
     }
     txn_cluster_set_reach(cluster, node->index, REACH_DOWN);
@@ -576,8 +576,8 @@ static void restart(struct txn_cluster_node *node, uint32_t lost_epoch)
     start_node(node, lost_epoch);
     for (uint16_t i = 0; i < cluster->count; i++) {
         struct txn_cluster_node *other = &cluster->nodes[i];
-        if (other != node && other->quorum != NULL) {
-            quorum_on_member(other->quorum, now_of(other), node->index, REACH_LIVE, true);
+        if (other != node && other->keyspace != NULL) {
+            keyspace_on_member(other->keyspace, now_of(other), node->index, REACH_LIVE, true);
         }
     }
     txn_cluster_run(cluster, 0);
@@ -605,7 +605,7 @@ const struct outcome_of *txn_cluster_start(struct txn_cluster *cluster, uint16_t
     op.timeout_ms = TIMEOUT_MS;
     struct cluster_query query = {CLUSTER_QUERY_OPERATION, .op = &op,
                                   .waiter = {on_done, &cluster->nodes[node], (uintptr_t)outcome}};
-    quorum_query(cluster->nodes[node].quorum, now_of(&cluster->nodes[node]), &query);
+    keyspace_query(cluster->nodes[node].keyspace, now_of(&cluster->nodes[node]), &query);
     txn_cluster_run(cluster, 0);
     return outcome;
 }
@@ -629,14 +629,14 @@ static const struct outcome_of *read_record(struct txn_cluster *cluster, uint16_
                                             struct bytes key, bool wants_latest)
 {
     struct outcome_of *outcome = arena_alloc_zero(&cluster->arena, sizeof(*outcome));
-    struct quorum *quorum = cluster->nodes[node].quorum;
+    struct keyspace *keyspace = cluster->nodes[node].keyspace;
 
-    env_enter(&quorum->env, now_of(&cluster->nodes[node]));
+    env_enter(&keyspace->env, now_of(&cluster->nodes[node]));
     (wants_latest ? txn_read_latest : txn_read)(
-        &quorum->txn, key, cluster->now_ns + TIMEOUT_MS * NS_PER_MS,
+        &keyspace->txn, key, cluster->now_ns + TIMEOUT_MS * NS_PER_MS,
         (struct txn_read_waiter){
             .on_read = on_txn_read, .context = cluster, .token = (uintptr_t)outcome});
-    env_leave(&quorum->env);
+    env_leave(&keyspace->env);
     txn_cluster_run(cluster, 0);
     return outcome;
 }
@@ -679,7 +679,7 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
                                                   const struct txn_access *accesses, uint32_t count)
 {
     struct outcome_of *outcome = arena_alloc_zero(&cluster->arena, sizeof(*outcome));
-    struct quorum *quorum = cluster->nodes[node].quorum;
+    struct keyspace *keyspace = cluster->nodes[node].keyspace;
     struct txn_access *copies = arena_copy(&cluster->arena, accesses, count * sizeof(*accesses));
 
     outcome->accesses_count = count;
@@ -687,12 +687,12 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
         copies[i].read.key = arena_copy_bytes(&cluster->arena, accesses[i].read.key);
         copies[i].write.value = arena_copy_bytes(&cluster->arena, accesses[i].write.value);
     }
-    env_enter(&quorum->env, now_of(&cluster->nodes[node]));
-    txn_commit(&quorum->txn, txn_accesses_of(copies, count),
+    env_enter(&keyspace->env, now_of(&cluster->nodes[node]));
+    txn_commit(&keyspace->txn, txn_accesses_of(copies, count),
                cluster->now_ns + cluster->timeout_ms * NS_PER_MS,
                (struct txn_commit_waiter){
                    .on_done = on_txn_done, .context = cluster, .token = (uintptr_t)outcome});
-    env_leave(&quorum->env);
+    env_leave(&keyspace->env);
     return outcome;
 }
 
@@ -723,12 +723,12 @@ size_t txn_cluster_leftovers(struct txn_cluster *cluster)
 
     for (uint16_t i = 0; i < cluster->count; i++) {
         const struct txn_cluster_node *node = &cluster->nodes[i];
-        if (node->quorum != NULL) {
-            count += node->quorum->txn.voter.entries.by_id.count +
-                     node->quorum->txn.decisions.by_id.count +
-                     node->quorum->vnode.locks.by_key.count + count_vote_segments(node);
+        if (node->keyspace != NULL) {
+            count += node->keyspace->txn.voter.entries.by_id.count +
+                     node->keyspace->txn.decisions.by_id.count +
+                     node->keyspace->vnode.locks.by_key.count + count_vote_segments(node);
         }
-        for (size_t j = 0; j < node->records_count && node->quorum != NULL; j++) {
+        for (size_t j = 0; j < node->records_count && node->keyspace != NULL; j++) {
             const struct quorum_scanned *record = &node->records[j];
             struct object object;
             enum err err = object_decode(record->value, record->key, &cluster->arena, &object);

@@ -30,7 +30,7 @@ struct txn_cluster_write {
 struct txn_cluster_node {
     struct txn_cluster *cluster;
     uint16_t index;
-    struct quorum *quorum; /* NULL once the node is killed. */
+    struct keyspace *keyspace; /* NULL once the node is killed. */
     struct timers *timers;
     bool paused;                    /* Its timers do not run. */
     struct quorum_scanned *records; /* The data family, sorted. */

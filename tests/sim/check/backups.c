@@ -359,10 +359,11 @@ static void note_transferred(struct sim_backups *backups, unsigned holder, struc
         for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
             lacks_node |= backups->sources[node].records.size == 0;
             if (backups->sources[node].records.size > 0) {
-                const struct quorum *quorum = node_quorum(sim->nodes[node].core);
-                is_applied |= dotset_has(quorum_dotset(quorum, partition), object.versions[i].dot);
-                is_transferred |=
-                    node == holder && quorum_transfer_reason(quorum, partition) != TRANSFER_NONE;
+                const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
+                is_applied |=
+                    dotset_has(keyspace_dotset(keyspace, partition), object.versions[i].dot);
+                is_transferred |= node == holder &&
+                                  keyspace_transfer_reason(keyspace, partition) != TRANSFER_NONE;
             }
         }
         if (lacks_node && is_transferred && !is_applied && object.versions[i].dot.counter != 0) {
@@ -386,7 +387,8 @@ static struct object without_replaced(struct sim_backups *backups, struct bytes 
         if (backups->sources[node].records.size == 0 || !read_stored(backups, node, key, &copy)) {
             continue;
         }
-        const struct dotset *vector = quorum_dotset(node_quorum(sim->nodes[node].core), partition);
+        const struct dotset *vector =
+            keyspace_dotset(node_keyspace(sim->nodes[node].core), partition);
         for (uint32_t i = 0; i < whole->versions_count; i++) {
             struct dot dot = whole->versions[i].dot;
             /* Excuse: An incremental backup may lack a sibling that a full one has, if some replica
@@ -479,7 +481,7 @@ static void add_source(struct sim_backups *backups, struct snapshot_sources *sou
 
     if (node->core == NULL || node->core->env.state != NODE_SERVING ||
         !view_cache_get(&node->core->view)->serving ||
-        quorum_batch_is_open(node->core->env.quorum)) {
+        keyspace_batch_is_open(node->core->env.keyspace)) {
         return;
     }
     buf_init(&description, SIZE_MAX);
@@ -608,7 +610,7 @@ static bool must_be_possible(struct sim *sim, uint64_t left_out)
         if (core == NULL || core->env.state != NODE_SERVING) {
             continue;
         }
-        if (i == left_out || quorum_batch_is_open(core->env.quorum)) {
+        if (i == left_out || keyspace_batch_is_open(core->env.keyspace)) {
             return false;
         }
         /* Excuse: A backup may be impossible at a moment at which a node has yet to learn of a

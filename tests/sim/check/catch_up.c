@@ -18,24 +18,24 @@ struct asked {
     uint64_t boots, begun; /* The receiver's start count and transfer count at the time. */
 };
 
-static const struct quorum *quorum_at(const struct sim *sim, unsigned node)
+static const struct keyspace *quorum_at(const struct sim *sim, unsigned node)
 {
     const struct node *core = sim->nodes[node].core;
-    return core == NULL ? NULL : node_quorum(core);
+    return core == NULL ? NULL : node_keyspace(core);
 }
 
 static bool is_syncing(const struct sim *sim, unsigned node, uint16_t partition)
 {
-    const struct quorum *quorum = quorum_at(sim, node);
-    return quorum != NULL && partition < sim->swarm.partitions &&
-           transfer_excludes_from_quorum(quorum_transfer_reason(quorum, partition));
+    const struct keyspace *keyspace = quorum_at(sim, node);
+    return keyspace != NULL && partition < sim->swarm.partitions &&
+           transfer_excludes_from_quorum(keyspace_transfer_reason(keyspace, partition));
 }
 
 /* Return a counter that rises whenever a vnode of `node` begins or ends a catch-up. */
 static uint64_t transfers_started(const struct sim *sim, unsigned node)
 {
     struct quorum_stats stats;
-    quorum_stats(quorum_at(sim, node), &stats);
+    keyspace_stats(quorum_at(sim, node), &stats);
     return stats.transfers_started + stats.transfers_completed + stats.scrub_rebuilds_completed +
            stats.scrub_rebuilds_cancelled;
 }

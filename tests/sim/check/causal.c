@@ -336,7 +336,7 @@ static bool accepts_replaced(struct sim *sim, const struct causal_write *write,
 void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
 {
     const struct sim_key *checked = &sim->workload.keys[key];
-    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+    const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
     struct storage *storage = sim->nodes[node].storage;
     struct arena *arena = &sim->invariants.scratch;
     uint16_t partition = partition_of(sim, key);
@@ -347,7 +347,7 @@ void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
 
     arena_reset(arena);
     struct bytes stored = key_encode(arena, (uint8_t)checked->database, bytes_of(checked->name));
-    if (quorum == NULL) {
+    if (keyspace == NULL) {
         return;
     }
     buf_init(&record, SIZE_MAX);
@@ -366,8 +366,8 @@ void causal_check_replica(struct sim *sim, unsigned node, unsigned key)
         const struct sim_dot *dot = invariants_causal_dot(sim, write->value);
         /* The log has the dots that were applied after the checkpoint. */
         if (write->status == HISTORY_DONE && dot != NULL && dotset_has(&applied, dot->dot) &&
-            dotset_has(quorum_dotset(quorum, partition), dot->dot) &&
-            accepts_replaced(sim, write, &object, quorum_dotset(quorum, partition)) &&
+            dotset_has(keyspace_dotset(keyspace, partition), dot->dot) &&
+            accepts_replaced(sim, write, &object, keyspace_dotset(keyspace, partition)) &&
             !workload_excuses(sim, checked, ANOMALY_SIBLING_ACCEPTED | ANOMALY_CHANGED_RECORD)) {
             sim_fail(sim, CHECK_CAUSAL,
                      "key %s: n%u has applied write %" PRIu64 ", and accepts what it has replaced",

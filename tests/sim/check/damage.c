@@ -56,10 +56,10 @@ void damage_check(struct sim *sim, unsigned node)
     if (env->stats.scrub_corrupt_vnodes == 0) {
         return;
     }
-    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+    const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
     for (uint16_t p = 0; p < env->options.partitions_count; p++) {
-        if (!quorum->vnode.health.partitions[p].corrupt &&
-            quorum_transfer_reason(quorum, p) != TRANSFER_CORRUPT) {
+        if (!keyspace->vnode.health.partitions[p].corrupt &&
+            keyspace_transfer_reason(keyspace, p) != TRANSFER_CORRUPT) {
             continue;
         }
         damage->rebuilt[node] |= 1U << p;

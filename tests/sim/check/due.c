@@ -31,10 +31,10 @@ static struct table read_family(struct storage *storage, enum storage_family fam
     return table;
 }
 
-static bool is_indexed(const struct quorum *quorum, struct table due, struct bytes key,
+static bool is_indexed(const struct keyspace *keyspace, struct table due, struct bytes key,
                        int64_t expiry_ms)
 {
-    bool is_overdue = expiry_ms <= wall_clock_ms(&quorum->env);
+    bool is_overdue = expiry_ms <= wall_clock_ms(&keyspace->env);
 
     for (size_t i = 0; i < due.count; i++) {
         struct bytes entry = due.entries[i].key;
@@ -42,8 +42,8 @@ static bool is_indexed(const struct quorum *quorum, struct table due, struct byt
         int64_t time = (int64_t)be64_at(entry.data + 2);
         struct bytes named = {entry.data + ENTRY_HEADER_SIZE, entry.size - ENTRY_HEADER_SIZE};
         if (queue != DUE_LIVE && bytes_equal(named, key) &&
-            time >= due_index_cursor(&quorum->vnode.due, queue) &&
-            (is_overdue || queue != DUE_EXPIRY || time > wall_clock_ms(&quorum->env))) {
+            time >= due_index_cursor(&keyspace->vnode.due, queue) &&
+            (is_overdue || queue != DUE_EXPIRY || time > wall_clock_ms(&keyspace->env))) {
             return true;
         }
     }
@@ -58,7 +58,7 @@ static int64_t slowest_clock_ms(const struct sim *sim)
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (!member_has_left(sim, i)) {
-            slowest_ms = MIN(slowest_ms, wall_clock_ms(&node_quorum(sim->nodes[i].core)->env));
+            slowest_ms = MIN(slowest_ms, wall_clock_ms(&node_keyspace(sim->nodes[i].core)->env));
         }
     }
     return slowest_ms;
@@ -66,7 +66,7 @@ static int64_t slowest_clock_ms(const struct sim *sim)
 
 /* Return what is wrong with the expiry of a hash's fields, or NULL. A field that expires soon is
  * awaited, so that its removal is seen. */
-static const char *check_fields(struct sim *sim, const struct quorum *quorum, struct table due,
+static const char *check_fields(struct sim *sim, const struct keyspace *keyspace, struct table due,
                                 struct bytes key, const struct object *object)
 {
     const struct version *top = object_top(object);
@@ -78,13 +78,13 @@ static const char *check_fields(struct sim *sim, const struct quorum *quorum, st
     if (first_ms <= slowest_clock_ms(sim) + FIELD_TTL_MAX_MS) {
         return "still stores";
     }
-    return is_indexed(quorum, due, key, first_ms) ? NULL : "will not visit";
+    return is_indexed(keyspace, due, key, first_ms) ? NULL : "will not visit";
 }
 
 static bool check_node(struct sim *sim, unsigned node, struct arena *arena, char *detail,
                        size_t detail_size)
 {
-    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+    const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
     struct table data = read_family(sim->nodes[node].storage, STORAGE_DATA, arena);
     struct table due = read_family(sim->nodes[node].storage, STORAGE_DUE, arena);
 
@@ -94,7 +94,7 @@ static bool check_node(struct sim *sim, unsigned node, struct arena *arena, char
         if (object_decode(data.entries[i].value, key, arena, &object) != OK) {
             continue;
         }
-        const char *problem = check_fields(sim, quorum, due, key, &object);
+        const char *problem = check_fields(sim, keyspace, due, key, &object);
         if (problem != NULL && collections_are_guaranteed(sim)) {
             (void)snprintf(detail, detail_size, "n%u %s a hash field of slot %u that expires",
                            node + 1, problem, key_slot(key));
@@ -104,7 +104,7 @@ static bool check_node(struct sim *sim, unsigned node, struct arena *arena, char
             const struct version *version = &object.versions[j];
             if (version->kind == VERSION_VALUE && version->expiry_ms != 0 &&
                 version->expiry_ms <= DUE_TIME_MAX &&
-                !is_indexed(quorum, due, key, version->expiry_ms)) {
+                !is_indexed(keyspace, due, key, version->expiry_ms)) {
                 (void)snprintf(detail, detail_size,
                                "n%u will not visit a value of slot %u that expires at %" PRId64,
                                node + 1, key_slot(key), version->expiry_ms);

@@ -294,12 +294,12 @@ static const char *find_unsettled(const struct sim *sim)
         }
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        if (sim->nodes[i].core == NULL || node_quorum(sim->nodes[i].core) == NULL) {
+        if (sim->nodes[i].core == NULL || node_keyspace(sim->nodes[i].core) == NULL) {
             return "a node is down";
         }
         /* The call only brings the figures up to date. */
-        struct quorum *quorum = (struct quorum *)(uintptr_t)node_quorum(sim->nodes[i].core);
-        const struct database_size *sizes = quorum_dataset(quorum)->databases;
+        struct keyspace *keyspace = (struct keyspace *)(uintptr_t)node_keyspace(sim->nodes[i].core);
+        const struct database_size *sizes = keyspace_dataset(keyspace)->databases;
         if (first == NULL) {
             first = sizes;
         }

@@ -504,9 +504,10 @@ static bool awaits_cleanup(const struct sim *sim, unsigned node, uint16_t partit
     if (env == NULL || !replica_moves_enabled(sim) || partition >= env->options.partitions_count) {
         return false;
     }
-    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
-    const struct replica_set *set = &quorum_replica_sets(quorum, partition)->new;
-    return set->w == set->count && quorum_transfer_reason(quorum, partition) == TRANSFER_DROPPING &&
+    const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
+    const struct replica_set *set = &keyspace_replica_sets(keyspace, partition)->new;
+    return set->w == set->count &&
+           keyspace_transfer_reason(keyspace, partition) == TRANSFER_DROPPING &&
            replica_set_index(set, env->options.self) >= 0;
 }
 

@@ -20,7 +20,7 @@ void fallbacks_check(struct sim *sim, unsigned node)
     struct fallback_index index;
     fallbacks_index(latest, &index);
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
-        const struct replica_sets *known = quorum_replica_sets(node_quorum(core), (uint16_t)p);
+        const struct replica_sets *known = keyspace_replica_sets(node_keyspace(core), (uint16_t)p);
         uint16_t implied[REPLICAS_FALLBACKS_MAX];
         unsigned count = fallbacks_choose(&index, p, implied, REPLICAS_FALLBACKS_MAX);
         /* Excuse: If the simulator moves replicas itself, only the number of fallbacks is checked,

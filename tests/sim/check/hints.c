@@ -139,16 +139,16 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_de
         return; /* The hint may have gone to another replica. */
     }
     const struct sim_node *target = &sim->nodes[hint->target];
-    const struct quorum *quorum = target->core == NULL ? NULL : node_quorum(target->core);
-    if (quorum == NULL || target->durable == 0 ||
-        quorum_transfer_reason(quorum, (uint16_t)hint->partition) == TRANSFER_CORRUPT ||
-        quorum_transfer_reason(quorum, (uint16_t)hint->partition) == TRANSFER_DATA_LOSS) {
+    const struct keyspace *keyspace = target->core == NULL ? NULL : node_keyspace(target->core);
+    if (keyspace == NULL || target->durable == 0 ||
+        keyspace_transfer_reason(keyspace, (uint16_t)hint->partition) == TRANSFER_CORRUPT ||
+        keyspace_transfer_reason(keyspace, (uint16_t)hint->partition) == TRANSFER_DATA_LOSS) {
         return; /* The target has exited or discarded its version vector since it acknowledged. */
     }
-    const struct dotset *vector = quorum_dotset(quorum, (uint16_t)hint->partition);
+    const struct dotset *vector = keyspace_dotset(keyspace, (uint16_t)hint->partition);
     for (uint32_t i = 0; i < hint->dots_count; i++) {
         bool has = dotset_has(vector, hint->dots[i]) ||
-                   vnode_transfer_covers(&quorum->vnode.vnodes, (uint16_t)hint->partition,
+                   vnode_transfer_covers(&keyspace->vnode.vnodes, (uint16_t)hint->partition,
                                          hint->key, hint->dots[i]);
         if (!has && !is_carried(sim, hint, hint->dots[i])) {
             sim_fail(sim, CHECK_HINT,
@@ -220,7 +220,7 @@ static uint32_t outgoing_replicas(const struct sim *sim, const char *key)
         if (sim->nodes[node].core == NULL) {
             continue;
         }
-        const struct env *env = &node_quorum(sim->nodes[node].core)->env;
+        const struct env *env = &node_keyspace(sim->nodes[node].core)->env;
         uint32_t partition = slot_partition(slot_of(bytes_of(key)), env->options.partitions_count);
         const struct replica_list *list = &env->replicas[partition];
         const struct replica_sets *sets = &env->replica_sets[partition];

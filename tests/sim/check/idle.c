@@ -19,10 +19,10 @@ static uint64_t work_of(const struct sim *sim, bool with_reads)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
         struct quorum_stats stats;
-        if (core == NULL || node_quorum(core) == NULL) {
+        if (core == NULL || node_keyspace(core) == NULL) {
             continue;
         }
-        quorum_stats(node_quorum(core), &stats);
+        keyspace_stats(node_keyspace(core), &stats);
         work += stats.anti_entropy_responses_sent + stats.transfer_batches_received;
         work += with_reads ? stats.records_read + stats.replica_reads : 0;
     }

@@ -310,8 +310,8 @@ static bool has_verified_by_transfer(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
-        const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
-        if (quorum != NULL && quorum->env.stats.anti_entropy_unverified > 0) {
+        const struct keyspace *keyspace = core == NULL ? NULL : node_keyspace(core);
+        if (keyspace != NULL && keyspace->env.stats.anti_entropy_unverified > 0) {
             sim->invariants.verified_by_transfer = true;
         }
     }
@@ -321,15 +321,15 @@ static bool has_verified_by_transfer(struct sim *sim)
 void invariants_check_transfers(struct sim *sim, unsigned node)
 {
     const struct node *core = sim->nodes[node].core;
-    const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
-    if (quorum == NULL || quorum->env.stats.transfers_started == 0) {
+    const struct keyspace *keyspace = core == NULL ? NULL : node_keyspace(core);
+    if (keyspace == NULL || keyspace->env.stats.transfers_started == 0) {
         return;
     }
     /* A partition transfer is legitimate after a rebuild, which discards the log, and after actor
      * GC, when a replica from an earlier epoch may find no log that lists its missing dots. */
     bool closed = false;
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
-        closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
+        closed = closed || dotset_closed(keyspace_dotset(keyspace, (uint16_t)p)) > 0;
     }
     /* Excuse: Anti-entropy may copy a whole partition in a run with short logs, lost or damaged
      * data, a clone, actor GC, a change of the replicas, or a write that only a transfer could
@@ -344,14 +344,14 @@ void invariants_check_transfers(struct sim *sim, unsigned node)
 
 void invariants_on_end(struct sim *sim, unsigned node)
 {
-    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
-    if (quorum == NULL) {
+    const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
+    if (keyspace == NULL) {
         return;
     }
     /* The node may have sent writes whose log entries never reach its disk. */
-    note_logged(sim, node, buf_bytes(&quorum->vnode.commit.segment));
+    note_logged(sim, node, buf_bytes(&keyspace->vnode.commit.segment));
     struct quorum_stats stats;
-    quorum_stats(quorum, &stats);
+    keyspace_stats(keyspace, &stats);
     hints_on_stats(sim, node, &stats);
     fallbacks_check(sim, node);
     const struct {
@@ -427,18 +427,18 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *replicas
             continue;
         }
         const struct node *core = sim->nodes[i].core;
-        const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
-        if (quorum == NULL) {
+        const struct keyspace *keyspace = core == NULL ? NULL : node_keyspace(core);
+        if (keyspace == NULL) {
             (void)snprintf(detail, size, "n%u is not serving", i + 1);
             return false;
         }
-        if (quorum_transfer_reason(quorum, (uint16_t)partition) != TRANSFER_NONE) {
+        if (keyspace_transfer_reason(keyspace, (uint16_t)partition) != TRANSFER_NONE) {
             (void)snprintf(detail, size, "partition %u is still catching up on n%u", partition,
                            i + 1);
             return false;
         }
-        const struct dotset *vector = quorum_dotset(quorum, (uint16_t)partition);
-        const struct replica_sets *now = quorum_replica_sets(quorum, (uint16_t)partition);
+        const struct dotset *vector = keyspace_dotset(keyspace, (uint16_t)partition);
+        const struct replica_sets *now = keyspace_replica_sets(keyspace, (uint16_t)partition);
         if (vector == NULL || vector->count == 0 || replica_set_index(&now->new, (uint16_t)i) < 0) {
             continue; /* A former replica may keep its version vector. */
         }
@@ -576,7 +576,7 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
             return false;
         }
         const struct dotset *vector =
-            quorum_dotset(node_quorum(sim->nodes[node].core), (uint16_t)partition);
+            keyspace_dotset(node_keyspace(sim->nodes[node].core), (uint16_t)partition);
         for (uint32_t j = 0; j < object.residual_count; j++) {
             if (!dotset_has(vector, object.residual[j]) && !expiry_is_disputed(sim, key)) {
                 (void)snprintf(detail, size, "n%u has a residual dot of %.*s that never arrived",
@@ -657,7 +657,7 @@ static bool logs_are_empty(const struct sim *sim, char *detail, size_t detail_si
         if (member_has_left(sim, i)) {
             continue;
         }
-        quorum_stats(node_quorum(sim->nodes[i].core), &stats);
+        keyspace_stats(node_keyspace(sim->nodes[i].core), &stats);
         if (stats.log_entries > 0) {
             (void)snprintf(detail, detail_size, "the log of n%u still has %" PRIu64 " dots", i + 1,
                            stats.log_entries);
@@ -677,7 +677,7 @@ static bool nothing_was_rebuilt(struct sim *sim, char *detail, size_t detail_siz
         if (member_has_left(sim, i)) {
             continue;
         }
-        quorum_stats(node_quorum(sim->nodes[i].core), &stats);
+        keyspace_stats(node_keyspace(sim->nodes[i].core), &stats);
         bool noticed = stats.corrupt_records > 0 || stats.scrub_slots_lost > 0;
         const struct subject rebuilt = {.key = UINT64_MAX /* none */,
                                         .partitions = sim->damage.rebuilt[i]};
@@ -704,7 +704,7 @@ static bool clocks_are_short(const struct sim *sim, char *detail, size_t detail_
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes && most > 0 && members_agree(sim); i++) {
         unsigned actors =
-            member_has_left(sim, i) ? 0 : quorum_actors_max(node_quorum(sim->nodes[i].core));
+            member_has_left(sim, i) ? 0 : keyspace_actors_max(node_keyspace(sim->nodes[i].core));
         if (actors > there + most) {
             (void)snprintf(detail, detail_size,
                            "version vectors on n%u have %u actors for %u nodes", i + 1, actors,
@@ -720,7 +720,7 @@ static bool quorums_are_reported(const struct sim *sim, char *detail, size_t det
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         for (unsigned p = 0; p < sim->swarm.partitions && !member_has_left(sim, i); p++) {
-            if (!quorum_partition_reachable(node_quorum(sim->nodes[i].core), (uint16_t)p)) {
+            if (!keyspace_partition_reachable(node_keyspace(sim->nodes[i].core), (uint16_t)p)) {
                 (void)snprintf(detail, detail_size, "n%u reports no quorum for partition %u", i + 1,
                                p);
                 return false;

@@ -134,7 +134,7 @@ static void observe_replicas(struct sim *sim, unsigned node)
         if (sets->old.count > 0) {
             note_set(sim, core, p, &sets->old);
         }
-        if (quorum_transfer_reason(node_quorum(core), p) == TRANSFER_DROPPING) {
+        if (keyspace_transfer_reason(node_keyspace(core), p) == TRANSFER_DROPPING) {
             sim->refusals->cleanup_until_ns[p][node] = sim->now_ns;
         }
     }

@@ -86,7 +86,7 @@ void restart_check(struct sim *sim, unsigned index)
         return;
     }
     struct expected expected = {
-        .layer = &node_quorum(node->core)->vnode,
+        .layer = &node_keyspace(node->core)->vnode,
         .sums = mem_alloc_zero(SLOTS_COUNT, sizeof(struct content)),
         .counts = mem_alloc_zero(sim->swarm.partitions, sizeof(struct key_counts)),
         .damaged_partitions = sim->damage.lost[index],

@@ -75,11 +75,11 @@ static bool is_below(struct rank rank, struct rank than)
 static const struct dotset *vector_of(const struct sim *sim, unsigned node, unsigned partition)
 {
     const struct sim_node *at = &sim->nodes[node];
-    const struct quorum *quorum = at->core == NULL ? NULL : node_quorum(at->core);
+    const struct keyspace *keyspace = at->core == NULL ? NULL : node_keyspace(at->core);
     /* A node that lost data or is being rebuilt answers no request until it has caught up. */
-    bool counts = quorum != NULL && at->durable > 0 && !at->damaged &&
-                  quorum_transfer_reason(quorum, (uint16_t)partition) != TRANSFER_CORRUPT;
-    return counts ? quorum_dotset(quorum, (uint16_t)partition) : NULL;
+    bool counts = keyspace != NULL && at->durable > 0 && !at->damaged &&
+                  keyspace_transfer_reason(keyspace, (uint16_t)partition) != TRANSFER_CORRUPT;
+    return counts ? keyspace_dotset(keyspace, (uint16_t)partition) : NULL;
 }
 
 /* Return whether only a clone or its original had `dot` when a newer tombstone arrived. The other
@@ -128,7 +128,7 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
                              const struct key_record *state, const struct object *object)
 {
     const struct replica_sets *replicas =
-        quorum_replica_sets(node_quorum(sim->nodes[node].core), (uint16_t)partition);
+        keyspace_replica_sets(node_keyspace(sim->nodes[node].core), (uint16_t)partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes; i++) {
         bool is_replica =
             replica_set_index(&replicas->old, i) >= 0 || replica_set_index(&replicas->new, i) >= 0;
@@ -137,7 +137,7 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
         is_replica = is_replica && !clone_is_duplicated(sim, i);
         const struct dotset *vector = is_replica ? vector_of(sim, i, partition) : NULL;
         if (vector != NULL && !dotset_has(vector, state->dot) &&
-            quorum_replica_sets(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
+            keyspace_replica_sets(node_keyspace(sim->nodes[i].core), (uint16_t)partition)->epoch ==
                 replicas->epoch &&
             !is_excused(sim, key, false /* of_clone */)) {
             sim_fail(sim, CHECK_TOMBSTONE, "n%u collects a tombstone that n%u does not cover",
@@ -148,7 +148,7 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
     /* The check runs after the step. If a rebuild has begun its second pass later in that step, the
      * vector on which the collection relied has been emptied. */
     if (own != NULL && own->count == 0 &&
-        quorum_transfer_reason(node_quorum(sim->nodes[node].core), (uint16_t)partition) ==
+        keyspace_transfer_reason(node_keyspace(sim->nodes[node].core), (uint16_t)partition) ==
             TRANSFER_DATA_LOSS) {
         return;
     }
@@ -231,7 +231,7 @@ static void check_kept(struct sim *sim, unsigned node, struct bytes key, uint64_
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
     bool is_discarded =
         state->shows && state_rebuilds_stale(sim, node, partition) &&
-        !dotset_has(quorum_dotset(node_quorum(sim->nodes[node].core), partition), state->value);
+        !dotset_has(keyspace_dotset(node_keyspace(sim->nodes[node].core), partition), state->value);
     bool kept = !state->shows || ((has_moved || is_discarded) && object->versions_count == 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         kept = kept || dot_equal(object->versions[i].dot, state->value);
@@ -262,7 +262,7 @@ static void check_kept(struct sim *sim, unsigned node, struct bytes key, uint64_
 static bool was_collected(struct sim *sim, unsigned node)
 {
     struct quorum_stats stats;
-    quorum_stats(node_quorum(sim->nodes[node].core), &stats);
+    keyspace_stats(node_keyspace(sim->nodes[node].core), &stats);
     bool collected = stats.tombstones_collected > sim->nodes[node].collected;
     sim->nodes[node].collected = stats.tombstones_collected;
     return collected;
@@ -286,18 +286,18 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
 {
     uint64_t key_hash = hash_xxh3(key);
     struct key_record *state = state_of(sim, node, key_hash);
-    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+    const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
-    uint64_t epoch = quorum_replica_sets(quorum, partition)->epoch;
+    uint64_t epoch = keyspace_replica_sets(keyspace, partition)->epoch;
     state->committed = sim->nodes[node].committed;
     note_flushes(sim, key, object);
-    if (quorum_transfer_reason(quorum, partition) == TRANSFER_DROPPING) {
+    if (keyspace_transfer_reason(keyspace, partition) == TRANSFER_DROPPING) {
         state->held = state->collected = state->shows = false;
         return;
     }
     /* Excuse: During a rebuild, a replica may drop a value, or store one that is older than a
      * collected tombstone. It has discarded its version vector, so it stores late writes. */
-    enum transfer_reason reason = quorum_transfer_reason(quorum, partition);
+    enum transfer_reason reason = keyspace_transfer_reason(keyspace, partition);
     bool keeps_store = sim->swarm.faults[FAULT_CORRUPTION] || clone_is_duplicated(sim, node);
     bool rebuilds = reason == TRANSFER_CORRUPT || (reason == TRANSFER_DATA_LOSS && keeps_store);
     if (rebuilds) {

@@ -61,7 +61,8 @@ static void cut_some(struct sim *sim, unsigned copy)
 static void note_partitions(struct sim *sim, unsigned of)
 {
     for (uint16_t p = 0; p < sim->swarm.partitions; p++) {
-        const struct replica_sets *sets = quorum_replica_sets(node_quorum(sim->nodes[of].core), p);
+        const struct replica_sets *sets =
+            keyspace_replica_sets(node_keyspace(sim->nodes[of].core), p);
         if (replica_set_index(&sets->new, (uint16_t)of) >= 0 || members_replicas_change(sim)) {
             excuses_note_lasting(sim, EXCUSE_CLONE, (struct subject){.partitions = 1U << p});
         }

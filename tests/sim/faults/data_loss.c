@@ -93,7 +93,7 @@ void data_loss_inject(struct sim *sim)
     }
     node->damaged = true;
     excuses_on_data_loss(sim);
-    node->damaged_epoch = quorum_store_epoch(node_quorum(node->core), (uint16_t)index);
+    node->damaged_epoch = keyspace_store_epoch(node_keyspace(node->core), (uint16_t)index);
     node_crash(sim, index, false /* power */);
     struct peer_record copy = {.known = true, .run_id = 1};
     kind = disk_lose_data(sim, index, kind, &copy);
@@ -184,7 +184,7 @@ void data_loss_check(struct sim *sim, unsigned index)
         return;
     }
     bool rebuilding = core->durability.rebuilding;
-    uint32_t epoch = quorum_store_epoch(core->env.quorum, (uint16_t)index);
+    uint32_t epoch = keyspace_store_epoch(core->env.keyspace, (uint16_t)index);
     if (rebuilding && !node->damaged) {
         sim_fail(sim, CHECK_DATA_LOSS, "%s reports data loss although its disk is intact: %s",
                  node->name, core->durability.reason);
@@ -197,12 +197,12 @@ void data_loss_check(struct sim *sim, unsigned index)
      * too. */
     if (!node->damaged || rebuilding || core->env.state != NODE_SERVING ||
         epoch <= node->damaged_epoch || core->identity.phase != PHASE_SERVING ||
-        quorum_has_lost_data(core->env.quorum)) {
+        keyspace_has_lost_data(core->env.keyspace)) {
         node->rebuilt_sequence = 0;
         return;
     }
     if (node->rebuilt_sequence == 0) {
-        node->rebuilt_sequence = quorum_sequence(core->env.quorum);
+        node->rebuilt_sequence = keyspace_sequence(core->env.keyspace);
     }
     if (node->durable >= node->rebuilt_sequence) { /* An earlier crash restarts the rebuild. */
         node->damaged = false;

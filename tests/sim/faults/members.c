@@ -127,7 +127,7 @@ static bool all_are_registered(const struct sim *sim)
         for (uint16_t m = 0; m < core->members.count; m++) {
             const struct configured_member *member = &core->topology.latest.members[m];
             if (member->status != MEMBER_GONE &&
-                member->epoch != quorum_store_epoch(core->env.quorum, m)) {
+                member->epoch != keyspace_store_epoch(core->env.keyspace, m)) {
                 return false;
             }
         }
@@ -142,7 +142,7 @@ bool members_agree(const struct sim *sim)
         for (uint16_t m = 0; !member_has_left(sim, i) && m < core->members.count; m++) {
             const struct configured_member *member = &core->topology.latest.members[m];
             if (member->status != MEMBER_GONE &&
-                member->epoch != quorum_store_epoch(core->env.quorum, m)) {
+                member->epoch != keyspace_store_epoch(core->env.keyspace, m)) {
                 return false;
             }
         }
@@ -455,7 +455,8 @@ static void check_replica_sets(struct sim *sim, unsigned index)
 
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         const struct configured_partition *partition = &known->partitions[p];
-        const struct replica_sets *replicas = quorum_replica_sets(core->env.quorum, (uint16_t)p);
+        const struct replica_sets *replicas =
+            keyspace_replica_sets(core->env.keyspace, (uint16_t)p);
         if (partition->epoch == replicas->epoch &&
             !(is_set(known, &partition->old, &replicas->old) &&
               is_set(known, &partition->new, &replicas->new))) {

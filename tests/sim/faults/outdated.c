@@ -28,10 +28,11 @@ static void remember(void *context, struct bytes key, struct bytes record)
 /* Return the dot set of a partition on a node that serves it, or NULL. */
 static const struct dotset *vector_of(const struct sim *sim, unsigned node, uint16_t partition)
 {
-    const struct quorum *quorum = node_is_up(sim, node) ? node_quorum(sim->nodes[node].core) : NULL;
+    const struct keyspace *keyspace =
+        node_is_up(sim, node) ? node_keyspace(sim->nodes[node].core) : NULL;
 
-    return quorum != NULL && quorum_transfer_reason(quorum, partition) == TRANSFER_NONE
-               ? quorum_dotset(quorum, partition)
+    return keyspace != NULL && keyspace_transfer_reason(keyspace, partition) == TRANSFER_NONE
+               ? keyspace_dotset(keyspace, partition)
                : NULL;
 }
 

@@ -54,12 +54,12 @@ bool replica_moves_enabled(const struct sim *sim)
 }
 
 /* Return the quorum state of a node that is serving and not paused, or NULL. */
-static const struct quorum *serving(const struct sim *sim, unsigned node)
+static const struct keyspace *serving(const struct sim *sim, unsigned node)
 {
     const struct sim_node *at = &sim->nodes[node];
     bool ready = at->state == MACHINE_UP && at->paused_until_ns <= sim->now_ns &&
                  at->core != NULL && at->core->env.state == NODE_SERVING;
-    return ready ? at->core->env.quorum : NULL;
+    return ready ? at->core->env.keyspace : NULL;
 }
 
 /* Append a replica set with R and W, as in "n1 n2 n3 2/2". */
@@ -177,12 +177,12 @@ static bool same_set(const struct replica_set *a, const struct replica_set *b)
 static bool still_drops(const struct sim *sim, unsigned partition, const struct replica_set *set)
 {
     for (unsigned i = 0; i < set->count; i++) {
-        const struct quorum *quorum = serving(sim, set->members[i]);
+        const struct keyspace *keyspace = serving(sim, set->members[i]);
         if (replica_sets_is_leaving(newest(sim, partition), set->members[i])) {
             return true; /* The cleanup may begin before the node learns of the new set. */
         }
-        if (quorum != NULL &&
-            quorum_transfer_reason(quorum, (uint16_t)partition) == TRANSFER_DROPPING) {
+        if (keyspace != NULL &&
+            keyspace_transfer_reason(keyspace, (uint16_t)partition) == TRANSFER_DROPPING) {
             return true;
         }
     }
@@ -230,10 +230,10 @@ static bool have_joined(struct sim *sim, unsigned partition)
     bool all = true;
     for (unsigned i = 0; i < replicas->new.count; i++) {
         uint16_t node = replicas->new.members[i];
-        const struct quorum *quorum = serving(sim, node);
-        if (quorum != NULL &&
-            quorum_replica_sets(quorum, (uint16_t)partition)->epoch == replicas->epoch &&
-            quorum_joined(quorum, (uint16_t)partition)) {
+        const struct keyspace *keyspace = serving(sim, node);
+        if (keyspace != NULL &&
+            keyspace_replica_sets(keyspace, (uint16_t)partition)->epoch == replicas->epoch &&
+            keyspace_joined(keyspace, (uint16_t)partition)) {
             *joined |= 1U << node;
         }
         all = all && (*joined >> node & 1) != 0;
@@ -246,10 +246,10 @@ static void release_leavers(struct sim *sim, unsigned partition)
     struct replica_sets next = *newest(sim, partition);
     uint8_t kept = 0;
     for (unsigned i = 0; i < next.leaving_count; i++) {
-        const struct quorum *quorum = serving(sim, next.leaving[i]);
-        bool drained = quorum != NULL &&
-                       quorum_replica_sets(quorum, (uint16_t)partition)->epoch == next.epoch &&
-                       quorum_drained(quorum, (uint16_t)partition);
+        const struct keyspace *keyspace = serving(sim, next.leaving[i]);
+        bool drained = keyspace != NULL &&
+                       keyspace_replica_sets(keyspace, (uint16_t)partition)->epoch == next.epoch &&
+                       keyspace_drained(keyspace, (uint16_t)partition);
         if (drained) {
             sim_mark(sim, MARK_MOVE_DRAINED);
         } else {
@@ -283,11 +283,11 @@ static void advance(struct sim *sim, unsigned partition)
 static void deliver_set(struct sim *sim, unsigned node, unsigned partition,
                         const struct replica_sets *replicas)
 {
-    const struct quorum *quorum = serving(sim, node);
-    if (quorum == NULL) {
+    const struct keyspace *keyspace = serving(sim, node);
+    if (keyspace == NULL) {
         return;
     }
-    const struct replica_sets *known = quorum_replica_sets(quorum, (uint16_t)partition);
+    const struct replica_sets *known = keyspace_replica_sets(keyspace, (uint16_t)partition);
     if (known->epoch < replicas->epoch ||
         (known->epoch == replicas->epoch && known->leaving_count > replicas->leaving_count)) {
         trace_line(&sim->trace, sim->now_ns, "n%u learns of epoch %u of partition %u", node + 1,
@@ -333,7 +333,7 @@ static void fetch_run(struct sim *sim, struct sim_event *event)
             sim->moves->behind[node] = 0;
             continue;
         }
-        quorum_stats(serving(sim, node), &stats);
+        keyspace_stats(serving(sim, node), &stats);
         bool lacks = stats.newer_epoch_messages > sim->moves->behind[node];
         sim->moves->behind[node] = stats.newer_epoch_messages;
         for (unsigned p = 0; p < sim->swarm.partitions && lacks; p++) {
@@ -372,9 +372,9 @@ bool replica_moves_settled(const struct sim *sim, char *detail, size_t size)
     for (unsigned p = 0; p < sim->swarm.partitions && replica_moves_enabled(sim); p++) {
         const struct replica_sets *replicas = newest(sim, p);
         for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
-            const struct quorum *quorum = serving(sim, node);
+            const struct keyspace *keyspace = serving(sim, node);
             const struct replica_sets *known =
-                quorum == NULL ? NULL : quorum_replica_sets(quorum, (uint16_t)p);
+                keyspace == NULL ? NULL : keyspace_replica_sets(keyspace, (uint16_t)p);
             if (replicas->old.count > 0 || replicas->leaving_count > 0 || known == NULL ||
                 known->epoch != replicas->epoch || known->leaving_count > 0) {
                 (void)snprintf(detail, size, "the handoff of partition %u has not finished on n%u",

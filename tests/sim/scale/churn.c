@@ -93,7 +93,7 @@ static bool is_settled(const struct churn *churn, unsigned index)
     const struct configuration *latest = &core->topology.latest;
     for (uint16_t i = 0; i < latest->members_count; i++) {
         active += latest->members[i].status == MEMBER_ACTIVE && link_is_up(&core->links, i) &&
-                  latest->members[i].epoch == quorum_store_epoch(core->env.quorum, i);
+                  latest->members[i].epoch == keyspace_store_epoch(core->env.keyspace, i);
     }
     for (unsigned i = 0; i < HOSTS; i++) {
         members += churn->is_member[i];

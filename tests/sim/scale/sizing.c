@@ -320,7 +320,7 @@ static bool measure_idle(struct sizing *sizing)
     }
     for (unsigned i = 0; i < sizing->options->nodes; i++) {
         steady += links->peers[i].live && links->peers[i].changed_ns < start_ns;
-        partners += i != LOAD_OBSERVED && quorum_is_partner(links->env->quorum, (uint16_t)i);
+        partners += i != LOAD_OBSERVED && keyspace_is_partner(links->env->keyspace, (uint16_t)i);
     }
     for (uint32_t p = 0; p < sizing->options->partitions; p++) {
         replicas += configured_partition_has(&observed(sizing)->topology.latest.partitions[p],
@@ -469,13 +469,13 @@ static bool measure_failures(struct sizing *sizing)
 static bool check_effects(const struct sizing *sizing)
 {
     unsigned long long reservations = 0,
-                       evictions = quorum_dataset(observed(sizing)->env.quorum)->evicted_count;
+                       evictions = keyspace_dataset(observed(sizing)->env.keyspace)->evicted_count;
 
     for (unsigned i = 0; i < sizing->cluster.hosts_count; i++) {
         const struct node *core = sizing->cluster.hosts[i].core;
         struct quorum_stats stats = {0};
         if (core != NULL) {
-            quorum_stats(core->env.quorum, &stats);
+            keyspace_stats(core->env.keyspace, &stats);
         }
         reservations += stats.txn_reservations;
     }

@@ -38,14 +38,15 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
     (void)fprintf(out, "; refused by %x", transfer->sources.refused);
 }
 
-static void print_partition(const struct quorum *quorum, unsigned node, uint16_t index, FILE *out)
+static void print_partition(const struct keyspace *keyspace, unsigned node, uint16_t index,
+                            FILE *out)
 {
-    const struct vnode *partition = &quorum->vnode.vnodes.partitions[index];
-    const struct replica_sets *replicas = &quorum->env.replica_sets[index];
-    const struct partition_health *suspect = &quorum->vnode.health.partitions[index];
-    const struct handoff_state *move = &quorum->vnode.vnodes.handoffs[index];
+    const struct vnode *partition = &keyspace->vnode.vnodes.partitions[index];
+    const struct replica_sets *replicas = &keyspace->env.replica_sets[index];
+    const struct partition_health *suspect = &keyspace->vnode.health.partitions[index];
+    const struct handoff_state *move = &keyspace->vnode.vnodes.handoffs[index];
 
-    if (quorum->transfers.by_partition[index] == NULL && !suspect->corrupt &&
+    if (keyspace->transfers.by_partition[index] == NULL && !suspect->corrupt &&
         replicas->old.count + replicas->leaving_count == 0 && !move->keeps) {
         return;
     }
@@ -53,8 +54,8 @@ static void print_partition(const struct quorum *quorum, unsigned node, uint16_t
     print_members(out, "old", replicas->old.members, replicas->old.count);
     print_members(out, "new", replicas->new.members, replicas->new.count);
     print_members(out, "leaving", replicas->leaving, replicas->leaving_count);
-    if (quorum->transfers.by_partition[index] != NULL) {
-        print_transfer(out, quorum->transfers.by_partition[index]);
+    if (keyspace->transfers.by_partition[index] != NULL) {
+        print_transfer(out, keyspace->transfers.by_partition[index]);
     }
     (void)fprintf(out, "%s%s%s; others catching up %x, of which empty %x\n",
                   suspect->corrupt ? "; corrupt" : "",
@@ -66,23 +67,23 @@ static void print_partition(const struct quorum *quorum, unsigned node, uint16_t
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged)
 {
     const struct node *core = sim->nodes[i].core;
-    const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
+    const struct keyspace *keyspace = core == NULL ? NULL : node_keyspace(core);
 
-    if (quorum == NULL || partition >= quorum->env.options.partitions_count) {
+    if (keyspace == NULL || partition >= keyspace->env.options.partitions_count) {
         return false;
     }
-    enum transfer_reason reason = quorum_transfer_reason(quorum, partition);
-    *damaged = quorum->vnode.health.partitions[partition].corrupt || reason == TRANSFER_CORRUPT ||
+    enum transfer_reason reason = keyspace_transfer_reason(keyspace, partition);
+    *damaged = keyspace->vnode.health.partitions[partition].corrupt || reason == TRANSFER_CORRUPT ||
                reason == TRANSFER_DATA_LOSS;
     return true;
 }
 
 bool state_rebuilds_stale(const struct sim *sim, unsigned i, uint16_t partition)
 {
-    const struct quorum *quorum = node_quorum(sim->nodes[i].core);
-    const struct transfers *transfers = &quorum->transfers;
+    const struct keyspace *keyspace = node_keyspace(sim->nodes[i].core);
+    const struct transfers *transfers = &keyspace->transfers;
 
-    return quorum_transfer_reason(quorum, partition) == TRANSFER_DATA_LOSS &&
+    return keyspace_transfer_reason(keyspace, partition) == TRANSFER_DATA_LOSS &&
            transfers->rebuild_epoch != 0 &&
            transfers->rebuild_epoch <
                store_epoch_of(transfers->epochs, transfers->env->options.self);
@@ -93,7 +94,7 @@ bool state_is_left_out(const struct sim *sim, unsigned i, uint16_t partition)
     for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
         const struct env *env = state_env(sim, node);
         int replica = env != NULL && env->serving ? replica_index(env, partition, (uint16_t)i) : -1;
-        if (replica >= 0 && !replica_is_ready(&node_quorum(sim->nodes[node].core)->vnode.vnodes,
+        if (replica >= 0 && !replica_is_ready(&node_keyspace(sim->nodes[node].core)->vnode.vnodes,
                                               partition, (unsigned)replica)) {
             return true;
         }
@@ -105,7 +106,7 @@ const struct env *state_env(const struct sim *sim, unsigned i)
 {
     const struct node *core = sim->nodes[i].core;
 
-    return core == NULL || node_quorum(core) == NULL ? NULL : &node_quorum(core)->env;
+    return core == NULL || node_keyspace(core) == NULL ? NULL : &node_keyspace(core)->env;
 }
 
 bool state_has_transfers(const struct sim *sim)
@@ -116,7 +117,7 @@ bool state_has_transfers(const struct sim *sim)
             continue;
         }
         for (uint16_t p = 0; p < env->options.partitions_count; p++) {
-            if (quorum_transfer_reason(node_quorum(sim->nodes[i].core), p) != TRANSFER_NONE) {
+            if (keyspace_transfer_reason(node_keyspace(sim->nodes[i].core), p) != TRANSFER_NONE) {
                 return true;
             }
         }
@@ -128,9 +129,9 @@ bool state_has_long_requests(const struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
-        if (core != NULL && !member_has_left(sim, i) && node_quorum(core) != NULL &&
-            (!txn_scheduler_is_idle(&node_quorum(core)->scheduler) ||
-             !list_empty(&node_quorum(core)->coordinator.uploading))) {
+        if (core != NULL && !member_has_left(sim, i) && node_keyspace(core) != NULL &&
+            (!txn_scheduler_is_idle(&node_keyspace(core)->scheduler) ||
+             !list_empty(&node_keyspace(core)->coordinator.uploading))) {
             return true;
         }
     }
@@ -139,7 +140,7 @@ bool state_has_long_requests(const struct sim *sim)
 
 bool state_has_attempts(const struct sim *sim, unsigned i)
 {
-    const struct txn_protocol *txn = &node_quorum(sim->nodes[i].core)->txn;
+    const struct txn_protocol *txn = &node_keyspace(sim->nodes[i].core)->txn;
 
     return !list_empty(&txn->voter.entries.all) || txn->decisions.by_id.count > 0 ||
            (txn->voter.receipts.count == 0 && !list_empty(&txn->voter.entries.log.segments));
@@ -149,13 +150,13 @@ void state_print(const struct sim *sim, FILE *out)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
-        const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
-        if (quorum == NULL) {
+        const struct keyspace *keyspace = core == NULL ? NULL : node_keyspace(core);
+        if (keyspace == NULL) {
             (void)fprintf(out, "n%u is not serving\n", i + 1);
             continue;
         }
-        for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
-            print_partition(quorum, i, (uint16_t)p, out);
+        for (uint32_t p = 0; p < keyspace->env.options.partitions_count; p++) {
+            print_partition(keyspace, i, (uint16_t)p, out);
         }
     }
 }
@@ -164,5 +165,5 @@ void state_describe(const struct sim *sim, unsigned i, struct buf *out)
 {
     static const uint8_t CLUSTER_ID[SNAPSHOT_CLUSTER_ID_SIZE] = {1};
 
-    snapshot_description_encode(&node_quorum(sim->nodes[i].core)->txn.voter, CLUSTER_ID, 0, out);
+    snapshot_description_encode(&node_keyspace(sim->nodes[i].core)->txn.voter, CLUSTER_ID, 0, out);
 }

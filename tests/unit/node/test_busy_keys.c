@@ -368,7 +368,7 @@ TEST(a_join_ends_while_the_writes_go_on)
         write_next(world, 3);
         ck_assert_uint_lt(world->writes_count, WRITES_MAX);
         if (cluster_serves(cluster, 3)) {
-            quorum_stats(host->core->env.quorum, &stats);
+            keyspace_stats(host->core->env.keyspace, &stats);
         }
     }
     world_free(world);

@@ -187,11 +187,11 @@ static int64_t count_keys(struct world *world, const char *keys)
 static unsigned host_without_key(struct world *world)
 {
     for (unsigned host = 0; host < NODES_COUNT; host++) {
-        const struct quorum *quorum = node_quorum(world->cluster.hosts[host].core);
+        const struct keyspace *keyspace = node_keyspace(world->cluster.hosts[host].core);
         struct quorum_stats before, after;
-        quorum_stats(quorum, &before);
+        keyspace_stats(keyspace, &before);
         (void)cluster_call(&world->cluster, host, 0, "GET k");
-        quorum_stats(quorum, &after);
+        keyspace_stats(keyspace, &after);
         if (after.ops_forwarded > before.ops_forwarded) {
             return host;
         }
@@ -380,7 +380,7 @@ TEST(the_retries_of_a_transaction_that_only_reads_end_at_the_cut_off)
             ck_assert_int_eq(cluster_call(cluster, 0, 0, "%s", command).integer, 1);
         }
         run_ms(world, 5000);
-        uint64_t oldest_ns = quorum_oldest_transaction_ns(node_quorum(cluster->hosts[0].core));
+        uint64_t oldest_ns = keyspace_oldest_transaction_ns(node_keyspace(cluster->hosts[0].core));
         ck_assert_msg((oldest_ns != UINT64_MAX) == (departure == STAYS), "departure %d", departure);
         world_free(world);
     }

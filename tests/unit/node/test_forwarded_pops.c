@@ -28,7 +28,7 @@ static uint64_t forwarded_count(const struct cluster *cluster)
 {
     struct quorum_stats stats;
 
-    quorum_stats(cluster->hosts[ORIGIN].core->env.quorum, &stats);
+    keyspace_stats(cluster->hosts[ORIGIN].core->env.keyspace, &stats);
     return stats.txn_forwarded;
 }
 

@@ -71,7 +71,7 @@ static struct quorum_stats stats_of(const struct cluster *cluster, unsigned inde
 {
     struct quorum_stats stats;
 
-    quorum_stats(cluster->hosts[index].core->env.quorum, &stats);
+    keyspace_stats(cluster->hosts[index].core->env.keyspace, &stats);
     return stats;
 }
 

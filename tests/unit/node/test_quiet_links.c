@@ -75,7 +75,7 @@ static void start(unsigned nodes_count, uint8_t feature_level)
     }
     run_ms(5000);
     holder = core(0)->topology.latest.partitions[0].new.members[0];
-    for (other = 0; quorum_is_partner(core(holder)->env.quorum, other); other++) {
+    for (other = 0; keyspace_is_partner(core(holder)->env.keyspace, other); other++) {
     }
     memset(frames, 0, sizeof(frames));
     frames_count = 0;
@@ -321,7 +321,7 @@ START_TEST(a_commit_is_known_beyond_the_partners_within_a_second)
     ck_assert_int_eq(cluster_call(&cluster, holder, 0, "SET k v").type, RESP_SIMPLE);
     run_ms(1100);
     for (uint16_t i = 0; i < NODES; i++) {
-        witnesses[quorum_is_partner(core(holder)->env.quorum, i)] +=
+        witnesses[keyspace_is_partner(core(holder)->env.keyspace, i)] +=
             core(i)->records.items[holder].commit > before;
     }
     ck_assert_uint_eq(witnesses[true], 2);
@@ -370,7 +370,7 @@ START_TEST(statistics_reach_all_members_at_a_fixed_rate)
     run_ms(4000);
     ck_assert_uint_le(frames[MESSAGE_DATASET], 3 * NODES);
     ck_assert_uint_le(frames[WIRE_SERVER_QUERY], 3 * NODES);
-    ck_assert_uint_eq(quorum_dataset(core(other)->env.quorum)->databases[0].keys, 40);
+    ck_assert_uint_eq(keyspace_dataset(core(other)->env.keyspace)->databases[0].keys, 40);
     cluster_release(&cluster);
 }
 END_TEST

@@ -235,7 +235,7 @@ TEST(the_end_of_a_long_split_delays_no_request)
     set_split(&cluster, false);
     for (unsigned i = 0; i < 300; i++) {
         expect_local(&cluster, i % NODES, i % 7 == 0 ? "KEYS k" : "INCR after", 0);
-        quorum_stats(node_quorum(cluster.hosts[i % NODES].core), &stats);
+        keyspace_stats(node_keyspace(cluster.hosts[i % NODES].core), &stats);
         catching_up += stats.by_reason[TRANSFER_TRUNCATED] > 0;
         cluster_run(&cluster, 20 * NS_PER_MS);
     }

@@ -64,8 +64,9 @@ static int check_and_count_sets(void)
         sets |= 1ULL << (1 << members[0] | 1 << members[1] | 1 << members[2]);
         for (unsigned i = 0; i < NODES; i++) {
             ck_assert(cluster_serves(&cluster, i));
-            ck_assert_mem_eq(quorum_replica_sets(cluster.hosts[i].core->env.quorum, p)->new.members,
-                             members, 3 * sizeof(*members));
+            ck_assert_mem_eq(
+                keyspace_replica_sets(cluster.hosts[i].core->env.keyspace, p)->new.members, members,
+                3 * sizeof(*members));
         }
     }
     for (unsigned key = 0; key < KEYS; key++) {
@@ -95,7 +96,8 @@ static void lose_store(bool keeps_marker)
         ck_assert(cluster_step(&cluster, end_ns));
     }
     for (uint16_t p = 0; p < PARTITIONS; p++) {
-        ck_assert_int_eq(quorum_transfer_reason(host->core->env.quorum, p) == TRANSFER_DATA_LOSS,
+        ck_assert_int_eq(keyspace_transfer_reason(host->core->env.keyspace, p) ==
+                             TRANSFER_DATA_LOSS,
                          configured_set_has(&latest()->partitions[p].new, NODES - 1));
     }
     cluster_run(&cluster, 10 * NS_PER_SECOND);

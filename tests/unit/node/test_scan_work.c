@@ -39,16 +39,16 @@ static void start(struct cluster *cluster, uint32_t partitions_count, unsigned k
     ck_assert_int_eq(cluster_call(cluster, 0, 0, "DBSIZE").integer, keys_count);
 }
 
-static const struct quorum *quorum_of(const struct cluster *cluster, unsigned index)
+static const struct keyspace *keyspace_of(const struct cluster *cluster, unsigned index)
 {
-    return node_quorum(cluster->hosts[index].core);
+    return node_keyspace(cluster->hosts[index].core);
 }
 
 static struct quorum_stats stats_of(const struct cluster *cluster, unsigned index)
 {
     struct quorum_stats stats;
 
-    quorum_stats(quorum_of(cluster, index), &stats);
+    keyspace_stats(keyspace_of(cluster, index), &stats);
     return stats;
 }
 
@@ -87,9 +87,9 @@ TEST(abandoned_scans_keep_few_listings_and_not_for_long)
     for (unsigned i = 0; i < 100; i++) {
         ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "SCAN 1 MATCH *%u", i).items_count, 2);
     }
-    ck_assert_uint_eq(quorum_of(&cluster, 0)->key_scans.kept_count, 32);
+    ck_assert_uint_eq(keyspace_of(&cluster, 0)->key_scans.kept_count, 32);
     cluster_run(&cluster, 3 * NS_PER_SECOND);
-    ck_assert_uint_eq(quorum_of(&cluster, 0)->key_scans.kept_count, 0);
+    ck_assert_uint_eq(keyspace_of(&cluster, 0)->key_scans.kept_count, 0);
     cluster_release(&cluster);
 }
 END_TEST

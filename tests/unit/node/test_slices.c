@@ -55,7 +55,7 @@ static void start(uint32_t partitions_count)
 
 static const struct quorum_stats *stats_of(unsigned index)
 {
-    return &node_quorum(cluster.hosts[index].core)->env.stats;
+    return &node_keyspace(cluster.hosts[index].core)->env.stats;
 }
 
 /* Run a Lua statement for each `key`, in one transaction. */
@@ -325,7 +325,7 @@ TEST(the_wait_for_a_commit_gives_no_time_to_the_holder_of_a_read_only_key)
     const struct locks *locks;
 
     start(4);
-    locks = &node_quorum(cluster.hosts[0].core)->vnode.locks;
+    locks = &node_keyspace(cluster.hosts[0].core)->vnode.locks;
     (void)cluster_call(&cluster, 0, 0, "ACL SETUSER app on nopass +@all ~own:* %%R~victim");
     (void)cluster_call(&cluster, 0, 0, "CONFIG SET txn-max-time-ms %d", BOUND_MS);
     cluster_run(&cluster, 1000 * NS_PER_MS);

@@ -187,7 +187,7 @@ static bool run_clients(bool sends)
 
 static const struct locks *locks_of(unsigned host)
 {
-    return &node_quorum(world.cluster.hosts[host].core)->vnode.locks;
+    return &node_keyspace(world.cluster.hosts[host].core)->vnode.locks;
 }
 
 /* Return the holder of the large transaction's locks on a host, or NULL. */

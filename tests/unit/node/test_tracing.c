@@ -468,7 +468,8 @@ TEST(no_trace_outlasts_its_client)
     }
     cluster_run(&cluster, NS_PER_SECOND);
     for (unsigned i = 0; i < cluster.hosts_count; i++) {
-        struct tracer *tracer = quorum_tracer((struct quorum *)node_quorum(cluster.hosts[i].core));
+        struct tracer *tracer =
+            keyspace_tracer((struct keyspace *)node_keyspace(cluster.hosts[i].core));
         ck_assert_uint_eq(tracer->by_key.count, 0);
         ck_assert_uint_eq(tracer->spans_count, 0);
         ck_assert_uint_eq(tracer->current, 0);
@@ -480,7 +481,8 @@ TEST(sampled_traces_leave_room_for_requested_ones_and_age_out)
 {
     start(false);
     ck_assert(call("CONFIG SET trace-one-in 1").type == RESP_SIMPLE);
-    struct tracer *tracer = quorum_tracer((struct quorum *)node_quorum(cluster.hosts[0].core));
+    struct tracer *tracer =
+        keyspace_tracer((struct keyspace *)node_keyspace(cluster.hosts[0].core));
     unsigned count = 0;
 
     while (tracer_start(tracer, &(struct trace_request){.is_requested = false}, "BLPOP") != 0) {

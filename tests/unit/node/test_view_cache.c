@@ -9,7 +9,7 @@
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
 
-/* The node and the quorum layer each have a struct of this name. */
+/* The node and the keyspace each have a struct of this name. */
 #define actor_gc quorum_actor_gc
 #include "keyspace/modules.h"
 #undef actor_gc
@@ -58,7 +58,7 @@ TEST(the_view_follows_a_quorum_while_all_members_stay_live)
 {
     struct cluster cluster;
     struct node *node = start(&cluster);
-    struct health *health = &node->env.quorum->vnode.health;
+    struct health *health = &node->env.keyspace->vnode.health;
 
     health_note_peer_excluded(health, 0, 1, true /* on */);
     ck_assert_uint_eq(refresh(node)->lost, 0);
@@ -74,7 +74,7 @@ TEST(the_view_follows_a_partition_that_falls_behind)
 {
     struct cluster cluster;
     struct node *node = start(&cluster);
-    struct vnode_layer *layer = &node->env.quorum->vnode;
+    struct vnode_layer *layer = &node->env.keyspace->vnode;
     const struct transfer_progress transfer = {.reason = TRANSFER_TRUNCATED};
 
     vnode_set_transfer(&layer->vnodes, 0, &transfer);

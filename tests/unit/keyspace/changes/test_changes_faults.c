@@ -34,7 +34,7 @@ TEST(keys_in_the_response_to_a_create_are_ignored)
 
     cluster->config.request_timeout_ms = 2000;
     txn_cluster_filter(cluster, park_pages);
-    consumers_start(&cluster->nodes[A].quorum->consumers,
+    consumers_start(&cluster->nodes[A].keyspace->consumers,
                     &(struct changes_query){CHANGES_CREATE, .name = bytes_of("cname")},
                     (struct callback){on_created, &is_created, 0});
     for (unsigned ms = 0; ms < 100 && !is_created; ms++) {
@@ -59,7 +59,7 @@ static void request_listing(struct txn_cluster *cluster, uint16_t replica, uint1
     struct buf cursor = arena_buf(&cluster->arena, 64);
 
     log_cursor_encode(&(struct log_cursor){.phase = CURSOR_LISTING, .databases = 1 << 1}, &cursor);
-    change_source_on_request(&cluster->nodes[replica].quorum->change_source, replica == A ? B : A,
+    change_source_on_request(&cluster->nodes[replica].keyspace->change_source, replica == A ? B : A,
                              &(struct message){.type = MESSAGE_CHANGES,
                                                .partition = partition,
                                                .request = 1,
@@ -70,7 +70,7 @@ static void start_flush(struct txn_cluster *cluster, uint16_t replica, uint16_t 
 {
     uint32_t first, end;
 
-    partition_slots(&cluster->nodes[replica].quorum->env, partition, &first, &end);
+    partition_slots(&cluster->nodes[replica].keyspace->env, partition, &first, &end);
     (void)txn_cluster_start(
         cluster, replica,
         (struct op){.kind = OP_DEL,
@@ -81,7 +81,7 @@ static void start_flush(struct txn_cluster *cluster, uint16_t replica, uint16_t 
 static struct txn_cluster *stalled_cluster_new(uint16_t *replica, uint16_t *partition)
 {
     struct txn_cluster *cluster = txn_cluster_new(2, 1, 1, 1);
-    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct env *env = &cluster->nodes[A].keyspace->env;
 
     *partition = partition_of_key(env, txn_cluster_key(cluster, "x"));
     *replica = env->replicas[*partition].members[0];
@@ -145,7 +145,7 @@ TEST(a_slow_read_fails_a_page_with_an_outcome_that_version_2_0_knows)
     ck_assert(txn_cluster_start(cluster, A, op)->ok);
     cluster->config.request_timeout_ms = 100;
     txn_cluster_filter(cluster, park_all);
-    request_listing(cluster, A, partition_of_key(&cluster->nodes[A].quorum->env, op.key));
+    request_listing(cluster, A, partition_of_key(&cluster->nodes[A].keyspace->env, op.key));
     txn_cluster_run(cluster, 200);
     for (size_t i = 0; i < cluster->parked_count; i++) {
         if (cluster->parked[i].message->type == MESSAGE_CHANGES_PAGE) {

@@ -28,14 +28,14 @@ static uint16_t first, second, third;
 static struct txn_cluster *cluster_of(uint16_t count)
 {
     struct txn_cluster *cluster = txn_cluster_new(count, 3, 2, 2);
-    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct env *env = &cluster->nodes[A].keyspace->env;
     const uint16_t *members =
         env->replicas[partition_of_key(env, txn_cluster_key(cluster, "a"))].members;
 
     first = members[0], second = members[1], third = members[2];
     for (uint16_t i = 0; i < count; i++) {
-        quorum_observe_wall_clock(cluster->nodes[i].quorum, txn_cluster_now(cluster),
-                                  txn_cluster_now(cluster).wall_ms);
+        keyspace_observe_wall_clock(cluster->nodes[i].keyspace, txn_cluster_now(cluster),
+                                    txn_cluster_now(cluster).wall_ms);
     }
     return cluster;
 }
@@ -124,14 +124,14 @@ static size_t pages_on(struct txn_cluster *cluster, uint16_t node)
 
 static const struct quorum_stats *stats_of(const struct txn_cluster *cluster, uint16_t node)
 {
-    return &cluster->nodes[node].quorum->env.stats;
+    return &cluster->nodes[node].keyspace->env.stats;
 }
 
 static void flush(struct txn_cluster *cluster)
 {
     for (uint16_t i = 0; i < TXN_CLUSTER_PARTITIONS; i++) {
         uint32_t slot, end;
-        partition_slots(&cluster->nodes[A].quorum->env, i, &slot, &end);
+        partition_slots(&cluster->nodes[A].keyspace->env, i, &slot, &end);
         struct bytes all =
             key_encode_range_tombstone(&cluster->arena, KEY_DATABASE_ALL, (uint16_t)slot);
         ck_assert(txn_cluster_start(cluster, A, (struct op){.kind = OP_DEL, .key = all})->ok);
@@ -169,7 +169,7 @@ TEST(one_replica_deletes_the_pages_soon_after_the_head_has_gone)
 TEST(the_pages_follow_a_head_that_was_renamed_to_other_nodes)
 {
     struct txn_cluster *cluster = cluster_of(6);
-    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct env *env = &cluster->nodes[A].keyspace->env;
     const struct collection_id id = create(cluster, "a", 5, 0);
     char name[] = "b";
 
@@ -227,7 +227,7 @@ TEST(pages_are_deleted_while_the_disks_are_too_full_for_writes)
 
     create(cluster, "a", 100, 0);
     for (uint16_t i = 0; i < 9; i++) {
-        quorum_set_disk_space(cluster->nodes[i / 3].quorum, i % 3, DISK_SPACE_LOW);
+        keyspace_set_disk_space(cluster->nodes[i / 3].keyspace, i % 3, DISK_SPACE_LOW);
     }
     ck_assert(set(cluster, third, "a", NULL)->ok);
     txn_cluster_run(cluster, PROMPT_MS);
@@ -269,7 +269,7 @@ TEST(new_collections_let_more_reclaims_run_at_once)
     txn_cluster_filter(cluster, park_reads);
     txn_cluster_run(cluster, PROMPT_MS);
 
-    ck_assert_uint_gt(page_gc_pending(&cluster->nodes[first].quorum->page_gc), 100);
+    ck_assert_uint_gt(page_gc_pending(&cluster->nodes[first].keyspace->page_gc), 100);
     txn_cluster_free(cluster);
 }
 
@@ -341,14 +341,14 @@ static bool is_about_descriptor(const struct envelope *envelope)
 
 static const struct replica_list *replicas_of_name(struct txn_cluster *cluster, const char *name)
 {
-    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct env *env = &cluster->nodes[A].keyspace->env;
 
     return &env->replicas[partition_of_key(env, txn_cluster_key(cluster, name))];
 }
 
 static void start_reclaim(struct txn_cluster *cluster, const struct collection_id *id)
 {
-    page_reclaim_start(&cluster->nodes[first].quorum->page_gc.reclaims, id);
+    page_reclaim_start(&cluster->nodes[first].keyspace->page_gc.reclaims, id);
     txn_cluster_run(cluster, 10);
 }
 
@@ -359,7 +359,7 @@ static void expect_no_pages(struct txn_cluster *cluster)
     txn_cluster_run(cluster, LATE_MS);
     for (uint16_t i = 0; i < cluster->count; i++) {
         ck_assert_uint_eq(pages_on(cluster, i), 0);
-        ck_assert_uint_eq(page_gc_pending(&cluster->nodes[i].quorum->page_gc), 0);
+        ck_assert_uint_eq(page_gc_pending(&cluster->nodes[i].keyspace->page_gc), 0);
     }
     txn_cluster_free(cluster);
 }
@@ -448,7 +448,7 @@ TEST(a_head_that_the_responsible_replica_never_stored_leads_to_its_pages)
 /* Create a collection as "a", and rename it to a key of which `first` is no replica. */
 static struct collection_id create_elsewhere(struct txn_cluster *cluster, char name[2])
 {
-    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct env *env = &cluster->nodes[A].keyspace->env;
     const struct collection_id id = create(cluster, "a", 2, 0);
 
     while (replica_index(env, partition_of_key(env, txn_cluster_key(cluster, name)), first) >= 0) {
@@ -508,8 +508,8 @@ TEST(a_replica_that_becomes_responsible_collects_what_it_had_left_to_another)
 
     for (unsigned way = 0; way < WAYS; way++) {
         struct txn_cluster *cluster = cluster_of(3);
-        struct quorum *quorum = cluster->nodes[second].quorum;
-        uint16_t partition = partition_of_key(&quorum->env, txn_cluster_key(cluster, "a"));
+        struct keyspace *keyspace = cluster->nodes[second].keyspace;
+        uint16_t partition = partition_of_key(&keyspace->env, txn_cluster_key(cluster, "a"));
         create(cluster, "a", 2, 0);
         cluster->nodes[first].paused = true;
         ck_assert(set(cluster, third, "a", NULL)->ok);
@@ -517,10 +517,10 @@ TEST(a_replica_that_becomes_responsible_collects_what_it_had_left_to_another)
         ck_assert_uint_gt(pages_on(cluster, third), 0);
 
         if (way == FULL) {
-            quorum_set_disk_space(quorum, first, DISK_SPACE_FULL);
+            keyspace_set_disk_space(keyspace, first, DISK_SPACE_FULL);
         } else {
             (way == EXCLUDED ? health_note_peer_excluded : health_note_peer_behind)(
-                &quorum->vnode.health, partition, first, true);
+                &keyspace->vnode.health, partition, first, true);
         }
         txn_cluster_run(cluster, LATE_MS);
         ck_assert_msg(pages_on(cluster, third) == 0, "way %u", way);
@@ -531,25 +531,27 @@ TEST(a_replica_that_becomes_responsible_collects_what_it_had_left_to_another)
 TEST(a_former_replica_keeps_its_candidates_for_as_long_as_its_pages)
 {
     struct txn_cluster *cluster = cluster_of(3);
-    struct quorum *quorum = cluster->nodes[third].quorum;
-    uint16_t partition = partition_of_key(&quorum->env, txn_cluster_key(cluster, "a"));
+    struct keyspace *keyspace = cluster->nodes[third].keyspace;
+    uint16_t partition = partition_of_key(&keyspace->env, txn_cluster_key(cluster, "a"));
     struct replica_sets sets = {.epoch = 2, .new = {2, 2, 2, {first, second}}};
 
     create(cluster, "a", 2, 0);
     ck_assert(set(cluster, third, "a", NULL)->ok);
-    quorum_set_replicas(cluster->nodes[first].quorum, txn_cluster_now(cluster), partition, &sets);
-    quorum_set_replicas(cluster->nodes[second].quorum, txn_cluster_now(cluster), partition, &sets);
+    keyspace_set_replicas(cluster->nodes[first].keyspace, txn_cluster_now(cluster), partition,
+                          &sets);
+    keyspace_set_replicas(cluster->nodes[second].keyspace, txn_cluster_now(cluster), partition,
+                          &sets);
     sets.leaving[sets.leaving_count++] = third; /* The others will never confirm this handoff. */
-    quorum_set_replicas(quorum, txn_cluster_now(cluster), partition, &sets);
+    keyspace_set_replicas(keyspace, txn_cluster_now(cluster), partition, &sets);
     txn_cluster_run(cluster, 2 * LATE_MS);
     ck_assert_uint_gt(pages_on(cluster, third), 0);
-    ck_assert_uint_gt(page_gc_pending(&quorum->page_gc), 0);
+    ck_assert_uint_gt(page_gc_pending(&keyspace->page_gc), 0);
 
     sets.leaving_count = 0;
-    quorum_set_replicas(quorum, txn_cluster_now(cluster), partition, &sets);
+    keyspace_set_replicas(keyspace, txn_cluster_now(cluster), partition, &sets);
     txn_cluster_run(cluster, 2 * LATE_MS);
     ck_assert_uint_eq(pages_on(cluster, third), 0);
-    ck_assert_uint_eq(page_gc_pending(&quorum->page_gc), 0);
+    ck_assert_uint_eq(page_gc_pending(&keyspace->page_gc), 0);
     txn_cluster_free(cluster);
 }
 
@@ -674,13 +676,13 @@ TEST(new_pages_use_the_disk_reserve_only_if_a_quorum_needs_it)
     struct txn_cluster *cluster = cluster_of(3);
 
     for (uint16_t i = 0; i < 3; i++) {
-        quorum_set_disk_space(cluster->nodes[i].quorum, third, DISK_SPACE_LOW);
+        keyspace_set_disk_space(cluster->nodes[i].keyspace, third, DISK_SPACE_LOW);
     }
     ck_assert(upload(cluster, first, 3)->ok);
     ck_assert_uint_eq(pages_on(cluster, third), 0);
 
     for (uint16_t i = 0; i < 3; i++) {
-        quorum_set_disk_space(cluster->nodes[i].quorum, second, DISK_SPACE_LOW);
+        keyspace_set_disk_space(cluster->nodes[i].keyspace, second, DISK_SPACE_LOW);
     }
     ck_assert(upload(cluster, first, 3)->ok);
     ck_assert_uint_eq(pages_on(cluster, third), 4);

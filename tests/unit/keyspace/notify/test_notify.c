@@ -15,7 +15,7 @@ enum mutant mutant_on;
 
 struct world {
     struct txn_cluster *cluster;
-    struct quorum *quorum; /* The subscriber's. */
+    struct keyspace *keyspace; /* The subscriber's. */
     struct bytes key;
     uint16_t partition, subscriber, replicas[3];
 };
@@ -47,7 +47,7 @@ FILTER(drop_outcomes, e->message->type == MESSAGE_TXN_LEARN, FATE_DROP)
 static struct world world_new(void)
 {
     struct world world = {.cluster = txn_cluster_new(4, 3, 2, 2), .subscriber = 0 + 1 + 2 + 3};
-    const struct env *env = &world.cluster->nodes[A].quorum->env;
+    const struct env *env = &world.cluster->nodes[A].keyspace->env;
 
     world.key = txn_cluster_key(world.cluster, "x");
     world.partition = partition_of_key(env, world.key);
@@ -55,7 +55,7 @@ static struct world world_new(void)
         world.replicas[i] = env->replicas[world.partition].members[i];
         world.subscriber -= world.replicas[i];
     }
-    world.quorum = world.cluster->nodes[world.subscriber].quorum;
+    world.keyspace = world.cluster->nodes[world.subscriber].keyspace;
     return world;
 }
 
@@ -72,13 +72,13 @@ static unsigned reports(struct world *world, uint32_t ms)
 
 static unsigned subscribe(struct world *world)
 {
-    ck_assert(quorum_subscribe(world->quorum, txn_cluster_now(world->cluster), world->key));
+    ck_assert(keyspace_subscribe(world->keyspace, txn_cluster_now(world->cluster), world->key));
     return reports(world, 1);
 }
 
 static void unsubscribe(struct world *world)
 {
-    quorum_unsubscribe(world->quorum, txn_cluster_now(world->cluster), world->key);
+    keyspace_unsubscribe(world->keyspace, txn_cluster_now(world->cluster), world->key);
     (void)reports(world, 1);
 }
 
@@ -94,7 +94,7 @@ static size_t entries_count(const struct world *world)
     size_t count = 0;
 
     for (uint16_t i = 0; i < world->cluster->count; i++) {
-        count += world->cluster->nodes[i].quorum->notifier.by_key.count;
+        count += world->cluster->nodes[i].keyspace->notifier.by_key.count;
     }
     return count;
 }
@@ -147,9 +147,9 @@ static bool a_subscription_survives_new_connections(struct world *world)
         uint16_t replica = world->replicas[i % 3];
         enum reach reach = i < 3 ? REACH_DOWN : REACH_LIVE;
         struct now now = txn_cluster_now(world->cluster);
-        quorum_on_member(world->quorum, now, replica, reach, i >= 3);
-        quorum_on_member(world->cluster->nodes[replica].quorum, now, world->subscriber, reach,
-                         i >= 3);
+        keyspace_on_member(world->keyspace, now, replica, reach, i >= 3);
+        keyspace_on_member(world->cluster->nodes[replica].keyspace, now, world->subscriber, reach,
+                           i >= 3);
         ck_assert(i != 2 || entries_count(world) == 0);
     }
     (void)reports(world, 1);
@@ -158,7 +158,7 @@ static bool a_subscription_survives_new_connections(struct world *world)
 
 static bool a_subscription_follows_its_partition(struct world *world)
 {
-    struct replica_sets sets = *quorum_replica_sets(world->quorum, world->partition);
+    struct replica_sets sets = *keyspace_replica_sets(world->keyspace, world->partition);
 
     (void)subscribe(world);
     sets.epoch++;
@@ -166,8 +166,8 @@ static bool a_subscription_follows_its_partition(struct world *world)
     sets.old = sets.new;
     sets.new.members[2] = world->subscriber;
     for (uint16_t i = 0; i < world->cluster->count; i++) {
-        quorum_set_replicas(world->cluster->nodes[i].quorum, txn_cluster_now(world->cluster),
-                            world->partition, &sets);
+        keyspace_set_replicas(world->cluster->nodes[i].keyspace, txn_cluster_now(world->cluster),
+                              world->partition, &sets);
     }
     return reports(world, 1) > 0 && entries_count(world) == 4;
 }
@@ -252,8 +252,8 @@ TEST(unanswered_messages_are_repeated_less_and_less_often)
 static void set_reach_of_replicas(struct world *world, enum reach reach)
 {
     for (unsigned i = 0; i < 3; i++) {
-        quorum_on_member(world->quorum, txn_cluster_now(world->cluster), world->replicas[i], reach,
-                         false /* fresh */);
+        keyspace_on_member(world->keyspace, txn_cluster_now(world->cluster), world->replicas[i],
+                           reach, false /* fresh */);
     }
 }
 
@@ -303,7 +303,7 @@ TEST(a_delete_and_a_flush_are_reported)
     ck_assert_uint_gt(reports(&world, 1), 0);
     ck_assert_uint_eq(reports(&world, 3000), 0); /* The tombstone is collected meanwhile. */
     (void)push(&world);
-    partition_slots(&world.quorum->env, world.partition, &slot, &end);
+    partition_slots(&world.keyspace->env, world.partition, &slot, &end);
     struct bytes all = key_encode_range_tombstone(&world.cluster->arena, 0, (uint16_t)slot);
     ck_assert(
         txn_cluster_start(world.cluster, world.replicas[0], (struct op){.kind = OP_DEL, .key = all})

@@ -167,7 +167,7 @@ static struct bytes describe(struct txn_cluster *cluster, unsigned node)
     static const uint8_t CLUSTER_ID[SNAPSHOT_CLUSTER_ID_SIZE] = {1};
     struct buf description = arena_buf(&cluster->arena, 4096);
 
-    snapshot_description_encode(&cluster->nodes[node].quorum->txn.voter, CLUSTER_ID, 0,
+    snapshot_description_encode(&cluster->nodes[node].keyspace->txn.voter, CLUSTER_ID, 0,
                                 &description);
     return buf_bytes(&description);
 }
@@ -252,7 +252,7 @@ static bool change_all(struct txn_cluster *cluster,
 
 static struct entry *first_entry(struct txn_cluster *cluster, unsigned node)
 {
-    const struct list *all = &cluster->nodes[node].quorum->txn.voter.entries.all;
+    const struct list *all = &cluster->nodes[node].keyspace->txn.voter.entries.all;
 
     ck_assert(!list_empty(all));
     return CONTAINER_OF(all->next, struct entry, link);
@@ -261,10 +261,10 @@ static struct entry *first_entry(struct txn_cluster *cluster, unsigned node)
 /* Let a node have copied all partitions, so many epochs after the present one. */
 static void set_copied(struct txn_cluster *cluster, unsigned node, uint64_t epochs)
 {
-    struct quorum *quorum = cluster->nodes[node].quorum;
+    struct keyspace *keyspace = cluster->nodes[node].keyspace;
 
     for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
-        quorum->vnode.vnodes.handoffs[p].copied_epoch = quorum->env.replicas[p].epoch + epochs;
+        keyspace->vnode.vnodes.handoffs[p].copied_epoch = keyspace->env.replicas[p].epoch + epochs;
     }
 }
 
@@ -475,7 +475,7 @@ TEST(a_known_outcome_outweighs_everything_else)
 TEST(a_successor_that_knows_of_no_commit_aborts_the_attempt)
 {
     struct txn_cluster *cluster = cluster_with_x_and_y(3);
-    struct quorum *c = cluster->nodes[C].quorum;
+    struct keyspace *c = cluster->nodes[C].keyspace;
 
     ck_assert(!change_all(cluster, drop_votes));
     first_entry(cluster, B)->accepted = TXN_COMMIT;
@@ -539,7 +539,7 @@ TEST(a_replica_that_stays_through_a_move_applies_its_locked_writes)
 static enum fate park_one_outcome_each(const struct txn_cluster *cluster,
                                        const struct envelope *envelope)
 {
-    const struct list *all = &cluster->nodes[A].quorum->txn.voter.entries.all;
+    const struct list *all = &cluster->nodes[A].keyspace->txn.voter.entries.all;
 
     if (envelope->message->type != MESSAGE_TXN_LEARN) {
         return FATE_DELIVER;
@@ -595,7 +595,7 @@ TEST(a_large_attempt_is_read_from_all_its_parts_and_is_in_memory_once)
                                 .write = {.live = true, .value = {VALUE, VALUE_SIZE}}};
     }
     accesses[KEYS + 1] = reads(cluster, A, "only read");
-    uint64_t hlc = hlc_next(&cluster->nodes[A].quorum->env, 0);
+    uint64_t hlc = hlc_next(&cluster->nodes[A].keyspace->env, 0);
     accesses[KEYS + 2] = (struct txn_access){.read.key = key_of_job(&cluster->arena, 0, A, hlc),
                                              .blind = true,
                                              .writes = true,
@@ -921,7 +921,8 @@ TEST(a_cursor_has_the_version_vector_of_its_partition)
 
     ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "00. whole");
     for (uint32_t p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
-        const struct dotset *vector = &cluster->nodes[A].quorum->vnode.vnodes.partitions[p].vector;
+        const struct dotset *vector =
+            &cluster->nodes[A].keyspace->vnode.vnodes.partitions[p].vector;
         struct buf expected = arena_buf(&cluster->arena, 1024);
         dotset_encode(vector, &expected);
         ck_assert(bytes_equal(snapshot_cursor_vector(it.cursors[p]), buf_bytes(&expected)));

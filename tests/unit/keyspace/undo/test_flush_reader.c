@@ -316,7 +316,7 @@ TEST(a_released_part_is_given_up_on_every_member)
     flush_reader_release_part(&reader, 0 /* part */);
     for (unsigned i = 0; i < NODES; i++) {
         uint64_t number = 0;
-        kept_flushes_visit(&node_quorum(cluster.hosts[i].core)->kept, note_number, &number);
+        kept_flushes_visit(&node_keyspace(cluster.hosts[i].core)->kept, note_number, &number);
         ck_assert_uint_eq(requests[i].count, 1);
         ck_assert_int_eq(requests[i].last.action, KEPT_RELEASE);
         ck_assert_uint_eq(requests[i].last.number, number);
@@ -372,7 +372,7 @@ TEST(a_flush_without_a_record_is_complete_unless_a_replica_set_may_be_missing)
     flush_all(0);
     for (unsigned i = 0; i < NODES; i++) {
         bool has_copy = false;
-        kept_flushes_visit(&node_quorum(cluster.hosts[i].core)->kept, relabel, &has_copy);
+        kept_flushes_visit(&node_keyspace(cluster.hosts[i].core)->kept, relabel, &has_copy);
         if (!has_copy) {
             other = i;
         }

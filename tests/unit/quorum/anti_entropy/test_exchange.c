@@ -49,7 +49,7 @@ static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes 
     (void)context, (void)id, (void)from, (void)to, (void)count, (void)bytes, (void)skips_pages;
 }
 
-static struct quorum *start(const struct place *place)
+static struct keyspace *start(const struct place *place)
 {
     static const struct options config = {
         .n = 2,
@@ -71,7 +71,7 @@ static struct quorum *start(const struct place *place)
         .io = {.send = on_send, .put = on_put, .scan = on_scan},
     };
 
-    return quorum_new(&config, &options);
+    return keyspace_new(&config, &options);
 }
 
 TEST(dot_sets_of_any_size_fit_into_frames)
@@ -90,14 +90,14 @@ TEST(dot_sets_of_any_size_fit_into_frames)
     buf_init(&value, SIZE_MAX);
     dotset_encode(&vector, &value);
     place_init(&place, members, 2, PARTITIONS, 2, NULL);
-    struct quorum *quorum = start(&place);
+    struct keyspace *keyspace = start(&place);
     for (uint16_t i = 0; i < PARTITIONS; i++) {
-        ck_assert_int_eq(quorum_recover_checkpoint(quorum, i, buf_bytes(&value)), OK);
+        ck_assert_int_eq(keyspace_recover_checkpoint(keyspace, i, buf_bytes(&value)), OK);
     }
-    quorum_start_wall_clock(quorum, now, now.wall_ms);
-    quorum_serve(quorum, now);
-    quorum_on_durable(quorum, now, quorum_close_batch(quorum, now));
-    quorum_on_member(quorum, now, 1, REACH_LIVE, true);
+    keyspace_start_wall_clock(keyspace, now, now.wall_ms);
+    keyspace_serve(keyspace, now);
+    keyspace_on_durable(keyspace, now, keyspace_close_batch(keyspace, now));
+    keyspace_on_member(keyspace, now, 1, REACH_LIVE, true);
     now.ns += 2000000000;
     for (unsigned steps = 0; steps < STEPS; steps++, now.ns += 1000000) {
         ck_assert(!reported[0]); /* A round in one step would delay client requests. */
@@ -107,7 +107,7 @@ TEST(dot_sets_of_any_size_fit_into_frames)
         ck_assert(reported[i]);
     }
     ck_assert_uint_lt(largest, FRAME_BODY_MIN);
-    quorum_free(quorum);
+    keyspace_free(keyspace);
     timers_free(timers);
     place_release(&place);
     buf_release(&value);

@@ -54,8 +54,8 @@ static struct txn_cluster *cluster_new(void)
     struct now now = txn_cluster_now(cluster);
 
     for (uint16_t i = 0; i < 3; i++) {
-        cluster->nodes[i].quorum->env.options.io.edit = on_edit;
-        quorum_observe_wall_clock(cluster->nodes[i].quorum, now, now.wall_ms);
+        cluster->nodes[i].keyspace->env.options.io.edit = on_edit;
+        keyspace_observe_wall_clock(cluster->nodes[i].keyspace, now, now.wall_ms);
     }
     return cluster;
 }
@@ -63,7 +63,7 @@ static struct txn_cluster *cluster_new(void)
 /* Return a key whose first replica, which compacts it, is node A. */
 static struct bytes key_of(struct txn_cluster *cluster)
 {
-    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct env *env = &cluster->nodes[A].keyspace->env;
 
     for (char name[] = "a";; name[0]++) {
         struct bytes key = txn_cluster_key(cluster, name);
@@ -151,10 +151,10 @@ static bool is_settled(const struct txn_cluster *cluster, size_t count)
 
 static uint64_t keys_count(struct txn_cluster *cluster, uint16_t node)
 {
-    struct quorum *quorum = cluster->nodes[node].quorum;
+    struct keyspace *keyspace = cluster->nodes[node].keyspace;
     struct key_counts counts;
 
-    summary_counts(&quorum->vnode.summary, partition_of_key(&quorum->env, key_of(cluster)),
+    summary_counts(&keyspace->vnode.summary, partition_of_key(&keyspace->env, key_of(cluster)),
                    &counts);
     return counts.keys[0];
 }
@@ -222,7 +222,7 @@ TEST(concurrent_edits_of_one_key_count_once_and_query_once)
 
     for (unsigned i = 0; i < EDITS; i++) {
         ck_assert(outcomes[i]->ok);
-        reads += i < 3 ? cluster->nodes[i].quorum->env.stats.replica_reads : 0;
+        reads += i < 3 ? cluster->nodes[i].keyspace->env.stats.replica_reads : 0;
     }
     ck_assert_uint_eq(reads, EDITS);
     ck_assert_str_eq(fields(cluster, C), "n60 ");
@@ -300,7 +300,7 @@ TEST(an_emptied_or_expired_hash_leaves_no_record)
 TEST(an_expired_hash_costs_nothing_while_a_replica_is_down)
 {
     struct txn_cluster *cluster = cluster_new();
-    const struct quorum_stats *stats = &cluster->nodes[A].quorum->env.stats;
+    const struct quorum_stats *stats = &cluster->nodes[A].keyspace->env.stats;
 
     edit(cluster, A, "=a1");
     expire_in(cluster, A, 2000);

@@ -25,7 +25,7 @@ static struct txn_cluster *cluster_of(uint8_t count)
     struct now now = txn_cluster_now(cluster);
 
     for (uint16_t i = 0; i < count; i++) {
-        quorum_observe_wall_clock(cluster->nodes[i].quorum, now, now.wall_ms);
+        keyspace_observe_wall_clock(cluster->nodes[i].keyspace, now, now.wall_ms);
     }
     return cluster;
 }
@@ -63,7 +63,7 @@ static void delete_keys(struct txn_cluster *cluster, unsigned first, unsigned en
 
 static const struct env *env_of(const struct txn_cluster *cluster)
 {
-    return &cluster->nodes[A].quorum->env;
+    return &cluster->nodes[A].keyspace->env;
 }
 
 /* Return how many records and index entries the first node has read. */
@@ -153,7 +153,7 @@ TEST(a_batch_grows_by_the_entries_that_writes_have_added)
     txn_cluster_run(cluster, SETTLE_MS);
 
     ck_assert_uint_eq(cluster->expired_count, 2000);
-    ck_assert_uint_eq(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 0);
+    ck_assert_uint_eq(sweep_schedule_lag_ms(&cluster->nodes[A].keyspace->vnode.schedule), 0);
     txn_cluster_free(cluster);
 }
 
@@ -161,12 +161,12 @@ TEST(a_batch_grows_by_the_entries_that_writes_have_added)
  * number of keys that have expired meanwhile. */
 static unsigned run_clients(struct txn_cluster *cluster, unsigned ms, unsigned writes_per_ms)
 {
-    struct quorum *quorum = cluster->nodes[A].quorum;
+    struct keyspace *keyspace = cluster->nodes[A].keyspace;
     unsigned before = cluster->expired_count;
 
     for (unsigned i = 0; i < ms; i++) {
-        env_note_request(&quorum->env);
-        quorum_note_small_request(quorum);
+        env_note_request(&keyspace->env);
+        keyspace_note_small_request(keyspace);
         set_keys(cluster, i * writes_per_ms, (i + 1) * writes_per_ms, 10);
         txn_cluster_run(cluster, 1);
     }
@@ -199,7 +199,7 @@ TEST(mass_expiry_yields_while_the_store_stalls_writes)
 {
     enum { KEYS = 4000 };
     struct txn_cluster *cluster = cluster_with_small_share(1);
-    struct env *env = &cluster->nodes[A].quorum->env;
+    struct env *env = &cluster->nodes[A].keyspace->env;
 
     set_keys(cluster, 0, KEYS, 500);
     write_stall_set(env, WRITE_STALL_DELAYED);
@@ -215,14 +215,14 @@ TEST(a_backlog_of_tombstones_yields_to_clients_and_does_not_delay_expiry)
 {
     enum { KEYS = 2000 };
     struct txn_cluster *cluster = cluster_with_small_share(1);
-    struct quorum *quorum = cluster->nodes[A].quorum;
-    uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 1, 0));
+    struct keyspace *keyspace = cluster->nodes[A].keyspace;
+    uint16_t index = partition_of_key(&keyspace->env, key_of(cluster, 1, 0));
 
     for (unsigned i = 0; i < KEYS; i++) {
-        vnode_note_tombstone(&quorum->vnode.vnodes.partitions[index], key_of(cluster, 1, i),
+        vnode_note_tombstone(&keyspace->vnode.vnodes.partitions[index], key_of(cluster, 1, i),
                              &NOTHING, true);
     }
-    ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, KEYS), KEYS);
+    ck_assert_uint_eq(tombstone_gc(&keyspace->sweep, index, KEYS), KEYS);
     set_keys(cluster, 0, 500, 1000);
     ck_assert_uint_eq(run_clients(cluster, 1000 + BEGIN_MS + 50, 0), 500);
     ck_assert_uint_gt(cluster->nodes[A].due_count, KEYS / 4);
@@ -259,7 +259,7 @@ TEST(expiry_keeps_up_with_the_writes_of_clients)
     struct txn_cluster *cluster = cluster_with_small_share(1);
 
     ck_assert_uint_gt(run_clients(cluster, 4000, 1), 2500);
-    ck_assert_uint_lt(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 300);
+    ck_assert_uint_lt(sweep_schedule_lag_ms(&cluster->nodes[A].keyspace->vnode.schedule), 300);
     txn_cluster_free(cluster);
 }
 
@@ -314,7 +314,7 @@ TEST(deletes_that_do_not_end_leave_room_for_clients)
     txn_cluster_run(cluster, 500 + BEGIN_MS + 500);
     uint64_t in_flight = 0;
     for (uint16_t i = 0; i < 3; i++) {
-        in_flight += cluster->nodes[i].quorum->env.requests_in_flight;
+        in_flight += cluster->nodes[i].keyspace->env.requests_in_flight;
     }
     ck_assert_uint_gt(in_flight, 0);
     ck_assert_uint_le(in_flight, cluster->config.requests_max / 4);
@@ -396,9 +396,9 @@ TEST(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round)
 {
     enum { KEYS = 300 }; /* They need several turns of a pass. */
     struct txn_cluster *cluster = cluster_of(3);
-    struct quorum *quorum = cluster->nodes[A].quorum;
-    uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 0, 0));
-    const struct vnode *partition = &quorum->vnode.vnodes.partitions[index];
+    struct keyspace *keyspace = cluster->nodes[A].keyspace;
+    uint16_t index = partition_of_key(&keyspace->env, key_of(cluster, 0, 0));
+    const struct vnode *partition = &keyspace->vnode.vnodes.partitions[index];
 
     set_keys(cluster, 0, KEYS, 0);
     txn_cluster_run(cluster, SETTLE_MS);
@@ -419,17 +419,17 @@ TEST(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round)
 TEST(the_tombstone_queue_shrinks_once_it_is_empty)
 {
     struct txn_cluster *cluster = cluster_of(1);
-    struct quorum *quorum = cluster->nodes[A].quorum;
+    struct keyspace *keyspace = cluster->nodes[A].keyspace;
     const struct bytes key = key_of(cluster, 0, 0);
-    uint16_t index = partition_of_key(&quorum->env, key);
-    struct vnode *partition = &quorum->vnode.vnodes.partitions[index];
+    uint16_t index = partition_of_key(&keyspace->env, key);
+    struct vnode *partition = &keyspace->vnode.vnodes.partitions[index];
 
     for (unsigned i = 0; i < 1000; i++) {
         vnode_note_tombstone(partition, key, &NOTHING, true);
     }
-    ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, 999), 999);
+    ck_assert_uint_eq(tombstone_gc(&keyspace->sweep, index, 999), 999);
     ck_assert_uint_eq(partition->tombstones_count, 1);
-    ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, 999), 1);
+    ck_assert_uint_eq(tombstone_gc(&keyspace->sweep, index, 999), 1);
     ck_assert_uint_le(partition->tombstones.capacity, 256);
     txn_cluster_free(cluster);
 }
@@ -438,14 +438,14 @@ TEST(queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once)
 {
     enum { KEYS = 1000 };
     struct txn_cluster *cluster = cluster_of(1);
-    struct quorum *quorum = cluster->nodes[A].quorum;
-    uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 0, 0));
+    struct keyspace *keyspace = cluster->nodes[A].keyspace;
+    uint16_t index = partition_of_key(&keyspace->env, key_of(cluster, 0, 0));
 
     for (unsigned i = 0; i < KEYS; i++) {
-        vnode_note_tombstone(&quorum->vnode.vnodes.partitions[index], key_of(cluster, 0, i),
+        vnode_note_tombstone(&keyspace->vnode.vnodes.partitions[index], key_of(cluster, 0, i),
                              &NOTHING, true);
     }
-    ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, KEYS), KEYS);
+    ck_assert_uint_eq(tombstone_gc(&keyspace->sweep, index, KEYS), KEYS);
     ck_assert_uint_ge(cluster->nodes[A].due_count, KEYS - 32);
     txn_cluster_run(cluster, 2 * SETTLE_MS);
     ck_assert_uint_eq(cluster->nodes[A].due_count, 0);

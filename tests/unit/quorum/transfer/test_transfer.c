@@ -36,24 +36,24 @@ static struct txn_cluster *begin_rebuild(void)
     txn_cluster_filter(cluster, park_keys);
     ck_assert(set(cluster, B, "k", "v")->ok);
     txn_cluster_run(cluster, 10);
-    struct quorum *quorum = cluster->nodes[A].quorum;
-    summary_invalidate(&quorum->vnode.summary,
-                       partition_of_key(&quorum->env, txn_cluster_key(cluster, "k")));
-    quorum_on_data_loss(quorum, txn_cluster_now(cluster), 1);
+    struct keyspace *keyspace = cluster->nodes[A].keyspace;
+    summary_invalidate(&keyspace->vnode.summary,
+                       partition_of_key(&keyspace->env, txn_cluster_key(cluster, "k")));
+    keyspace_on_data_loss(keyspace, txn_cluster_now(cluster), 1);
     return cluster;
 }
 
 /* Deliver `chunk` in place of the parked one, and check that the rebuild ends all the same. */
 static void finish_with(struct txn_cluster *cluster, const struct message *chunk)
 {
-    struct quorum *quorum = cluster->nodes[A].quorum;
+    struct keyspace *keyspace = cluster->nodes[A].keyspace;
 
-    quorum_on_message(quorum, txn_cluster_now(cluster), B, chunk);
+    keyspace_on_message(keyspace, txn_cluster_now(cluster), B, chunk);
     txn_cluster_run(cluster, 10);
     txn_cluster_filter(cluster, NULL);
     txn_cluster_run(cluster, 3000);
-    ck_assert(!quorum_has_lost_data(quorum));
-    ck_assert_uint_eq(quorum->vnode.vnodes.range_tombstones_count, 0);
+    ck_assert(!keyspace_has_lost_data(keyspace));
+    ck_assert_uint_eq(keyspace->vnode.vnodes.range_tombstones_count, 0);
     ck_assert(get(cluster, A, "k")->ok);
     txn_cluster_free(cluster);
 }
@@ -72,8 +72,8 @@ TEST(a_chunk_may_omit_only_values)
         chunk.chunk.keys[0]};
     chunk.chunk.keys = keys;
     chunk.chunk.keys_count = ARRAY_COUNT(keys);
-    ck_assert(dotset_add(&cluster->nodes[A].quorum->vnode.vnodes.partitions[chunk.partition].vector,
-                         DOT));
+    ck_assert(dotset_add(
+        &cluster->nodes[A].keyspace->vnode.vnodes.partitions[chunk.partition].vector, DOT));
     finish_with(cluster, &chunk);
 }
 
@@ -100,10 +100,10 @@ TEST(stored_keys_without_a_slot_are_passed_over)
                                  BYTES_LITERAL("\xff\xff beyond the last slot")};
 
     for (unsigned i = 0; i < 2 * ARRAY_COUNT(keys); i++) {
-        const struct quorum_io *io = &cluster->nodes[i % 2].quorum->env.options.io;
+        const struct quorum_io *io = &cluster->nodes[i % 2].keyspace->env.options.io;
         io->put(io->context, QUORUM_FAMILY_DATA, keys[i / 2], &value);
     }
-    summary_invalidate(&cluster->nodes[A].quorum->vnode.summary, TXN_CLUSTER_PARTITIONS - 1);
+    summary_invalidate(&cluster->nodes[A].keyspace->vnode.summary, TXN_CLUSTER_PARTITIONS - 1);
     txn_cluster_run(cluster, 200);
     finish_with(cluster, parked_chunk);
 }

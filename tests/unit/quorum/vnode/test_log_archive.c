@@ -17,7 +17,7 @@ static struct quorum_stats stats_of(struct cluster *cluster, unsigned index)
 {
     struct quorum_stats stats;
 
-    quorum_stats(node_quorum(cluster->hosts[index].core), &stats);
+    keyspace_stats(node_keyspace(cluster->hosts[index].core), &stats);
     return stats;
 }
 

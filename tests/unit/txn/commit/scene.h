@@ -73,9 +73,9 @@ static struct {
 
 #define expect(condition) (scene.violation = (condition) ? scene.violation : #condition)
 
-static inline struct quorum *quorum_of(uint16_t node)
+static inline struct keyspace *keyspace_of(uint16_t node)
 {
-    return cluster->nodes[node].quorum;
+    return cluster->nodes[node].keyspace;
 }
 
 static inline void pass(uint32_t ms)
@@ -139,10 +139,10 @@ static inline void set_reach(const char *observers, const char *names, enum reac
     {
         for (const char *name = names; *name != 0 && *name - 'A' < cluster->count; name++) {
             uint16_t member = (uint16_t)(*name - 'A');
-            if (member != observer && quorum_of(observer) != NULL &&
-                (reach != REACH_LIVE || quorum_of(member) != NULL)) {
-                quorum_on_member(quorum_of(observer), txn_cluster_now(cluster), member, reach,
-                                 reach == REACH_LIVE);
+            if (member != observer && keyspace_of(observer) != NULL &&
+                (reach != REACH_LIVE || keyspace_of(member) != NULL)) {
+                keyspace_on_member(keyspace_of(observer), txn_cluster_now(cluster), member, reach,
+                                   reach == REACH_LIVE);
             }
         }
     }
@@ -252,7 +252,7 @@ static inline void start_plain(struct command *c, char name)
         c->writes[name - 'w'] = op.kind == OP_SET ? (int)(c - scene.commands) + 1 : ABSENT;
     }
     if (is_verb(c, "flush")) {
-        partition_slots(&quorum_of(c->node)->env, PARTITIONS[name - 'w'], &slot, &end);
+        partition_slots(&keyspace_of(c->node)->env, PARTITIONS[name - 'w'], &slot, &end);
         op.key = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)slot);
     }
     c->outcome = await(cluster, txn_cluster_start(cluster, c->node, op));
@@ -316,9 +316,9 @@ static inline void remove_members(const char *names)
     {
         scene.is_removed[member] = true;
         for (uint16_t node = 0; node < cluster->count; node++) {
-            if (quorum_of(node) != NULL) {
-                quorum_set_removed(quorum_of(node), member, true /* is_removed */,
-                                   true /* is_gone */);
+            if (keyspace_of(node) != NULL) {
+                keyspace_set_removed(keyspace_of(node), member, true /* is_removed */,
+                                     true /* is_gone */);
             }
         }
     }
@@ -359,7 +359,8 @@ static inline void set_paused(const char *names, bool paused)
 
 static inline void advance_hlc(uint16_t node, uint64_t ms)
 {
-    quorum_observe_hlc(quorum_of(node), ((uint64_t)txn_cluster_now(cluster).wall_ms + ms) << 16);
+    keyspace_observe_hlc(keyspace_of(node), ((uint64_t)txn_cluster_now(cluster).wall_ms + ms)
+                                                << 16);
 }
 
 /* -- Moves of the partition of x. */
@@ -378,9 +379,9 @@ static inline void tell(const char *names)
 {
     EACH(node, names)
     {
-        if (quorum_of(node) != NULL) {
-            quorum_set_replicas(quorum_of(node), txn_cluster_now(cluster), X_PARTITION,
-                                &scene.sets);
+        if (keyspace_of(node) != NULL) {
+            keyspace_set_replicas(keyspace_of(node), txn_cluster_now(cluster), X_PARTITION,
+                                  &scene.sets);
         }
     }
     pass(0);
@@ -407,9 +408,9 @@ static inline void finish_move(const char *told)
         bool have_joined = true;
         pass(5);
         for (unsigned i = 0; i < scene.sets.new.count; i++) {
-            const struct quorum *quorum = quorum_of(scene.sets.new.members[i]);
-            have_joined &= quorum_replica_sets(quorum, X_PARTITION)->epoch < scene.sets.epoch ||
-                           quorum_joined(quorum, X_PARTITION);
+            const struct keyspace *keyspace = keyspace_of(scene.sets.new.members[i]);
+            have_joined &= keyspace_replica_sets(keyspace, X_PARTITION)->epoch < scene.sets.epoch ||
+                           keyspace_joined(keyspace, X_PARTITION);
         }
         if (have_joined) {
             end_move(scene.sets.new, told);
@@ -449,8 +450,8 @@ static inline void cast(uint16_t count, const char *first, const char *second, u
     scene.reports = hold(M(REPORT), ALL, ALL);
     EACH(node, ALL)
     {
-        quorum_observe_wall_clock(quorum_of(node), txn_cluster_now(cluster),
-                                  txn_cluster_now(cluster).wall_ms);
+        keyspace_observe_wall_clock(keyspace_of(node), txn_cluster_now(cluster),
+                                    txn_cluster_now(cluster).wall_ms);
     }
 }
 
@@ -514,7 +515,7 @@ static inline void mend_all_faults(void)
     EACH(node, ALL)
     {
         cluster->nodes[node].paused = cluster->nodes[node].stalled = false;
-        if (quorum_of(node) == NULL && !scene.is_removed[node]) {
+        if (keyspace_of(node) == NULL && !scene.is_removed[node]) {
             txn_cluster_restart(cluster, node);
         }
     }
@@ -527,8 +528,8 @@ static inline void read_all_replicas(char name)
 {
     EACH(node, ALL)
     {
-        if (quorum_of(node) != NULL &&
-            quorum_of(node)->env.replicas[PARTITIONS[name - 'w']].self >= 0) {
+        if (keyspace_of(node) != NULL &&
+            keyspace_of(node)->env.replicas[PARTITIONS[name - 'w']].self >= 0) {
             struct command *c = command_new(node, arena_printf(&cluster->arena, "peek %c", name));
             c->outcome = txn_cluster_read(cluster, node, key_named(name));
             c->reads[name - 'w'] = value_of(&c->outcome->record);

@@ -49,7 +49,7 @@ TEST(a_transaction_commits_through_any_node_and_leaves_nothing_behind)
 
 static const struct quorum_stats *stats_of(const struct txn_cluster *cluster, uint16_t node)
 {
-    return &cluster->nodes[node].quorum->env.stats;
+    return &cluster->nodes[node].keyspace->env.stats;
 }
 
 /* -- What a commit costs. */
@@ -290,7 +290,7 @@ TEST(a_coordinator_that_was_suspected_learns_the_outcome)
 {
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
 
-    quorum_on_member(cluster->nodes[A].quorum, txn_cluster_now(cluster), C, REACH_DOWN, false);
+    keyspace_on_member(cluster->nodes[A].keyspace, txn_cluster_now(cluster), C, REACH_DOWN, false);
     txn_cluster_filter(cluster, park_votes);
     const struct outcome_of *txn = update(cluster, A, "x", "1");
     txn_cluster_set_reach(cluster, A, REACH_SUSPECT);
@@ -311,8 +311,8 @@ TEST(a_coordinator_without_a_quorum_gives_up_and_frees_its_keys)
     txn_cluster_filter(cluster, park_votes);
     const struct outcome_of *txn = update(cluster, A, "x", "1");
     for (uint16_t node = B; node <= C; node++) {
-        quorum_on_member(cluster->nodes[A].quorum, txn_cluster_now(cluster), node, REACH_SUSPECT,
-                         false);
+        keyspace_on_member(cluster->nodes[A].keyspace, txn_cluster_now(cluster), node,
+                           REACH_SUSPECT, false);
     }
     txn_cluster_run(cluster, 1100);
     ck_assert_int_eq(txn->outcome, OUTCOME_UNCERTAIN);
@@ -336,7 +336,7 @@ static enum outcome commit_across_a_pause(uint32_t pause_ms)
     cluster->nodes[A].paused = true;
     txn_cluster_run(cluster, pause_ms);
     cluster->nodes[A].paused = false;
-    quorum_on_resume(cluster->nodes[A].quorum, txn_cluster_now(cluster), pause_ms * 1000000ULL);
+    keyspace_on_resume(cluster->nodes[A].keyspace, txn_cluster_now(cluster), pause_ms * 1000000ULL);
     txn_cluster_run(cluster, 100);
     txn_cluster_filter(cluster, NULL);
     enum outcome outcome = txn->outcome;
@@ -412,12 +412,12 @@ TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
         if (round == 0) {
             ck_assert_uint_eq(size / SIZE, WINDOW_PAGES);
             throttle_on_message(
-                &cluster->nodes[A].quorum->env, B,
+                &cluster->nodes[A].keyspace->env, B,
                 &(struct message){.type = MESSAGE_THROTTLE, .throttle.is_slow = true});
         } else {
             large_count += size > 3 * SIZE;
         }
-        uint64_t *ping_us = cluster->nodes[A].quorum->env.members[C].best_ping_us;
+        uint64_t *ping_us = cluster->nodes[A].keyspace->env.members[C].best_ping_us;
         ping_us[0] = ping_us[1] = round == 2 || round == 3 ? 50000 : 100;
         sent_size += size;
         txn_cluster_deliver_parked(cluster);
@@ -489,7 +489,7 @@ TEST(a_watch_fails_at_a_replica_that_has_forgotten_its_tombstones)
     txn_cluster_filter(cluster, c_never_collects);
     ck_assert(set(cluster, A, "x", "1")->ok && set(cluster, A, "x", NULL)->ok);
     txn_cluster_run(cluster, COLLECTED_MS);
-    quorum_on_data_loss(cluster->nodes[C].quorum, txn_cluster_now(cluster), 1);
+    keyspace_on_data_loss(cluster->nodes[C].keyspace, txn_cluster_now(cluster), 1);
     txn_cluster_run(cluster, COLLECTED_MS);
 
     ck_assert(!is_unchanged(cluster, C, stamp));
@@ -547,7 +547,7 @@ TEST(a_read_of_an_expired_value_is_not_refused)
 TEST(a_value_that_has_expired_only_for_the_coordinator_does_not_conflict)
 {
     struct txn_cluster *cluster = txn_cluster_new(4, 3, 2, 2);
-    const struct env *env = &cluster->nodes[A].quorum->env;
+    const struct env *env = &cluster->nodes[A].keyspace->env;
     const struct op op = {.kind = OP_SET,
                           .key = txn_cluster_key(cluster, "x"),
                           .expiry_ms = txn_cluster_now(cluster).wall_ms + 60000};
@@ -615,13 +615,13 @@ TEST(a_value_that_expires_after_it_was_read_conflicts)
 TEST(flushall_waits_for_locks_and_spares_internal_keys)
 {
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
-    struct quorum *quorum = cluster->nodes[A].quorum;
+    struct keyspace *keyspace = cluster->nodes[A].keyspace;
     struct bytes internal = key_encode(&cluster->arena, KEY_DATABASE_ALL + 1, bytes_of("x"));
-    uint16_t partition = partition_of_key(&quorum->env, internal);
+    uint16_t partition = partition_of_key(&keyspace->env, internal);
     uint32_t slot, end;
     struct key_counts counts;
 
-    partition_slots(&quorum->env, partition, &slot, &end);
+    partition_slots(&keyspace->env, partition, &slot, &end);
     struct txn_access blind = writes(cluster, A, "x", "kept");
     blind.read.key = internal;
     blind.blind = true;
@@ -639,7 +639,7 @@ TEST(flushall_waits_for_locks_and_spares_internal_keys)
     ck_assert(shows(get(cluster, C, "x"), NULL));
     txn_cluster_run(cluster, COLLECTED_MS);
     ck_assert(shows(txn_cluster_read(cluster, C, internal), "kept"));
-    summary_counts(&quorum->vnode.summary, partition, &counts);
+    summary_counts(&keyspace->vnode.summary, partition, &counts);
     ck_assert_mem_eq(&counts, &(struct key_counts){0}, sizeof(counts));
     ck_assert_uint_eq(txn_cluster_leftovers(cluster), 0);
     ck_assert(update(cluster, A, "x", "2")->ok && shows(get(cluster, C, "x"), "2"));

@@ -98,8 +98,8 @@ static bool forge(void)
                                    &cluster->arena, &decoded);
     buf_release(&encoded);
     if (is_valid) {
-        quorum_on_message(cluster->nodes[model.to].quorum, txn_cluster_now(cluster), model.from,
-                          &decoded);
+        keyspace_on_message(cluster->nodes[model.to].keyspace, txn_cluster_now(cluster), model.from,
+                            &decoded);
     }
     return is_valid;
 }
@@ -190,7 +190,7 @@ TEST(every_state_in_the_log_is_refused_or_brought_to_an_end)
     enum { ACCEPTED_ABORT = TXN_ABORT << 2 };
 
     cluster = txn_cluster_new(3, 3, 2, 2);
-    struct txn_voter *voter = &cluster->nodes[A].quorum->txn.voter;
+    struct txn_voter *voter = &cluster->nodes[A].keyspace->txn.voter;
     ck_assert_int_eq(recover_state(voter, ACCEPTED_ABORT, 1, 1), OK);
     ck_assert_int_eq(recover_state(voter, ACCEPTED_ABORT, 1, 2), ERR_MALFORMED);
     ck_assert_int_eq(recover_state(voter, 0, 1, 1), ERR_MALFORMED);

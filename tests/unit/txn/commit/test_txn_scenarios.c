@@ -407,7 +407,7 @@ static void a_voter_is_removed(void)
     run(A, "put x");
     remove_members("C");
     pass(500);
-    expect(!locks_have(&quorum_of(B)->vnode.locks, key_named('x'), LOCKS_ALL));
+    expect(!locks_have(&keyspace_of(B)->vnode.locks, key_named('x'), LOCKS_ALL));
 }
 
 /* C keeps the lock of a commit while the key is deleted, and the others collect the tombstone. */
@@ -571,7 +571,7 @@ static void a_voter_is_rebuilt_before_another_one_votes(void)
     run_with(D, "put x", .skips = "A");
     wipe(C);
     gossip(500);
-    ASSERT(!quorum_has_lost_data(quorum_of(C)));
+    ASSERT(!keyspace_has_lost_data(keyspace_of(C)));
     release(late);
     cut("B");
     run(A, "get x");
@@ -845,7 +845,7 @@ static void the_receipts_reach_their_limit(void)
     cast_one_set(4);
     for (unsigned i = 0; i < ARRAY_COUNT(budgets); i++) {
         budgets[i] = (struct budget){.limit = &LIMIT};
-        cluster->nodes[i].quorum->env.options.budget = &budgets[i];
+        cluster->nodes[i].keyspace->env.options.budget = &budgets[i];
     }
     uint64_t floor = hlc_now();
     for (bool has_room = true; has_room && count < 20; count += has_room) {
@@ -933,9 +933,9 @@ static void a_scan_meets_a_lock(void)
                                     .timeout_ms = 5000};
     static uint32_t keys_count;
 
-    quorum_query(quorum_of(B), txn_cluster_now(cluster),
-                 &(struct cluster_query){CLUSTER_QUERY_LIST, .list = &list,
-                                         .waiter = {on_listed, &keys_count, 0}});
+    keyspace_query(keyspace_of(B), txn_cluster_now(cluster),
+                   &(struct cluster_query){CLUSTER_QUERY_LIST, .list = &list,
+                                           .waiter = {on_listed, &keys_count, 0}});
     pass(1000);
     expect(keys_count == 1);
 }
