@@ -12,10 +12,10 @@ from tools import coverage
 from tools.coverage import Function
 from tools.qualify.campaigns import STEPS
 
-UNUSED = Function("quorum/round.c", 7, "unused")
+UNUSED = Function("quorum/round/round.c", 7, "unused")
 FILES = [
     {
-        "file": "quorum/round.c",
+        "file": "quorum/round/round.c",
         "functions": [
             {"name": "used", "lineno": 1, "execution_count": 3},
             {"name": "unused", "lineno": 7, "execution_count": 0},
@@ -39,7 +39,7 @@ class CoverageTest(unittest.TestCase):
 
     def test_a_function_needs_a_reason(self):
         (problem,) = coverage.judge([UNUSED], {})
-        self.assertIn("unused (quorum/round.c:7) never ran", problem)
+        self.assertIn("unused (quorum/round/round.c:7) never ran", problem)
         self.assertEqual(coverage.judge([UNUSED], {"unused": "Why."}), [])
 
     def test_a_needless_reason_fails(self):

@@ -40,7 +40,7 @@ CASES = [
     ({"base/a.h": '#include "ring/ring.h"'}, "base/a.h:1: base/ must not include ring/ring.h"),
     ({"keyspace/a.h": '#include "storage/storage.h"'}, "keyspace/a.h:1: keyspace/ must not include storage/"),
     ({"quorum/scrub/a.h": '#include "txn/commit/voter.h"'}, "quorum/scrub/a.h:1: quorum/scrub/ must not include txn/"),
-    ({"quorum/scrub/a.h": '#include "keyspace/undo/rules.h"'}, "quorum/scrub/a.h:1: quorum/scrub/ must not include"),
+    ({"quorum/scrub/b.h": '#include "keyspace/undo/rules.h"'}, "quorum/scrub/b.h:1: quorum/scrub/ must not include"),
     ({"txn/scheduler/a.h": '#include "keyspace/undo/rules.h"'}, "txn/scheduler/a.h:1: txn/scheduler/ must not"),
     ({"quorum/env/a.h": '#include "keyspace/keyspace.h"'}, "quorum/env/a.h:1: quorum/env/ must not include"),
     ({"redis/acl/a.h": '#include "node/peer/wire.h"'}, "redis/acl/a.h:1: redis/acl/ must not include node/peer/"),

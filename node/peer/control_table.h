@@ -297,7 +297,8 @@ CONTROL(137, BARRIER_ANSWER, barrier_answer, barrier_on_answer, &node->barriers,
     FIELD_NUMBER(2, uint64_t, sent_ns)
     FIELD_POINTER(3, client_counts, counts))
 
-/* A request of a client of the sender to the receiver's snapshot (`keyspace/snapshot/request.h`). */
+/* A request of a client of the sender to the receiver's snapshot
+ * (`keyspace/snapshot/request.h`). */
 CONTROL(138, SNAPSHOT_REQUEST, snapshot_request, snapshot_peers_on_request, &node->snapshot_peers,
     it->action != SNAPSHOT_LOG,
     FIELD_NUMBER(1, uint64_t, client)

@@ -163,7 +163,8 @@
         "Records found in the record cache.") \
     SAMPLED(cache_misses, keyspace->vnode.store.cache.misses, COUNTER, RINGFORT, "result=miss", \
         "Records not found in the record cache.") \
-    SAMPLED(cache_bytes, keyspace->vnode.store.cache.bytes, GAUGE, RINGFORT, "ringfort_cache_bytes", \
+    SAMPLED(cache_bytes, keyspace->vnode.store.cache.bytes, GAUGE, RINGFORT, \
+        "ringfort_cache_bytes", \
         "Size of the record cache.") \
     SAMPLED(cache_entries, keyspace->vnode.store.cache.count, GAUGE, RINGFORT, NULL, \
         "Records in the record cache.") \
@@ -187,7 +188,8 @@
         "Entries of the dot log that are kept on disk for replicas, backups or consumers.") \
     SAMPLED(log_archive_bytes, keyspace->vnode.vnodes.archive.bytes, GAUGE, RINGFORT, \
         "ringfort_dot_log_archive_bytes", "Size of the dot log on disk.") \
-    SAMPLED(log_archive_bytes_max, log_archive_bytes_max(&keyspace->vnode.vnodes), GAUGE, RINGFORT, \
+    SAMPLED(log_archive_bytes_max, log_archive_bytes_max(&keyspace->vnode.vnodes), GAUGE, \
+        RINGFORT, \
         "ringfort_dot_log_archive_limit_bytes", \
         "Limit of the dot log on disk: log-max-bytes, or less while the disk is nearly full.") \
     STORED(log_archive_written, COUNTER, RINGFORT, NULL, \
@@ -222,7 +224,8 @@
         "Evictions that found their key changed, or had no quorum.") \
     STORED(eviction_records_read, COUNTER, RINGFORT, NULL, \
         "Records and entries of the due index that were read to find keys to evict.") \
-    SAMPLED(expiry_lag_ms, sweep_schedule_lag_ms(&keyspace->vnode.schedule), GAUGE, RINGFORT, NULL, \
+    SAMPLED(expiry_lag_ms, sweep_schedule_lag_ms(&keyspace->vnode.schedule), GAUGE, RINGFORT, \
+        NULL, \
         "How long the oldest expired key has been waiting for its deletion.") \
     STORED(tombstones_deferred, COUNTER, RINGFORT, "ringfort_tombstones_deferred_total", \
         "Tombstones that were queued on disk, because their queue in memory was full.") \
