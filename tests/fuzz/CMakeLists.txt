@@ -62,8 +62,9 @@ fuzzer(convergent fuzz_node)
 fuzzer(gossip rf_node)
 fuzzer(rdb rf_node rf_cli_import_replication)
 
-# Starting a node per input takes about a millisecond, mostly for the expiry table.
-set(MUTATIONS 400)
+# Starting a node per input takes about a millisecond, mostly for the expiry table. The test still
+# runs every input, and leaves the search for new ones to `./dev fuzz`.
+set(MUTATIONS 100)
 fuzzer(disk fuzz_node)
 fuzzer(session fuzz_node)
 fuzzer(peer fuzz_node)
