@@ -15,7 +15,6 @@ enum {
     OPTIONS_MEMBERS_MAX = 1024,
     OPTIONS_DATABASES_COUNT = 16,
     OPTIONS_N_MAX = REGION_REPLICAS_MAX,
-    OPTIONS_INDIRECT_MAX = 8, /* The largest value of gossip-indirect-probes. */
 };
 
 /* The default of peer-listen, which other machines cannot reach. */

@@ -387,42 +387,31 @@ OPTION("hedge-ms", uint32_t, hedge_ms, RANGE(NUMBER, 1, 60000), "50", SET_AT_RUN
     "the first replica has been measured.", OPTION_INTERNAL)
 OPTION("peer-alive-ms", uint32_t, peer_alive_ms, RANGE(NUMBER, 10, 60000), "1000", SET_AT_RESTART,
     "A peer that has sent nothing for this long is considered down.")
-
-/* The parameters of SWIM and Lifeguard. gossip/timing.h has the formulas. */
-BEGIN_GROUP(gossip_timing)
-GROUP_OPTION(gossip, "gossip-probe-ms", uint32_t, probe_ms, RANGE(NUMBER, 0, 60000), "500",
-    SET_AT_RESTART,
+OPTION("gossip-probe-ms", uint32_t, gossip_probe_ms, RANGE(NUMBER, 0, 60000), "500", SET_AT_RESTART,
     "Interval between UDP probes of the gossip failure detector, multiplied by the local health "
     "score plus 1. 0 disables gossip.")
-GROUP_OPTION(gossip, "gossip-timeout-min-ms", uint32_t, timeout_min_ms, RANGE(NUMBER, 1, 30000),
-    "50", SET_AT_RUN_TIME,
-    "Minimum timeout of a probe. The timeout follows the measured round-trip time, up to half of "
-    "gossip-probe-ms, and is multiplied by the local health score plus 1.", OPTION_INTERNAL)
-GROUP_OPTION(gossip, "gossip-indirect-probes", uint32_t, indirect,
-    RANGE(NUMBER, 1, OPTIONS_INDIRECT_MAX), "3", SET_AT_RUN_TIME,
-    "Number of other members that are asked to probe a member after a direct probe times out.",
-    OPTION_INTERNAL)
-GROUP_OPTION(gossip, "gossip-health-max", uint32_t, health_max, RANGE(NUMBER, 0, 32), "8",
-    SET_AT_RESTART,
-    "Maximum local health score. The score starts at 0 and rises with each missed answer, so that "
-    "a slow node waits longer before it suspects others.", OPTION_INTERNAL)
-GROUP_OPTION(gossip, "gossip-retransmit-mult", uint32_t, retransmits, RANGE(NUMBER, 2, 20), "4",
-    SET_AT_RUN_TIME,
-    "Each membership update is sent this value * ceil(log10(members + 1)) times.", OPTION_INTERNAL)
-GROUP_OPTION(gossip, "gossip-suspicion-mult", uint32_t, suspicion_min, RANGE(NUMBER, 2, 100), "5",
-    SET_AT_RUN_TIME,
-    "Minimum time before a suspected member is declared dead: this value * max(1, log10(members)) "
-    "* gossip-probe-ms.", OPTION_INTERNAL)
-GROUP_OPTION(gossip, "gossip-suspicion-max-mult", uint32_t, suspicion_max, RANGE(NUMBER, 1, 100),
-    "6", SET_AT_RUN_TIME,
-    "Initial suspicion timeout, as a multiple of the minimum. The timeout falls to the minimum as "
-    "other members confirm the suspicion.", OPTION_INTERNAL)
-END_GROUP(gossip)
-
-OPTION("gossip-push-pull-ms", uint32_t, gossip_push_pull_ms, RANGE(NUMBER, 1000, 3600000), "30000",
-    SET_AT_RUN_TIME,
-    "Interval at which a node exchanges its full member list with one other member over TCP.",
-    OPTION_INTERNAL)
+OPTION("gossip-timeout-min-ms", uint32_t, gossip_timeout_min_ms, RANGE(NUMBER, 0, 30000),
+    "0", SET_AT_RUN_TIME,
+    "The minimum timeout of a probe is always 50 ms.", OPTION_RETIRED)
+OPTION("gossip-indirect-probes", uint32_t, gossip_indirect_probes, RANGE(NUMBER, 0, 8),
+    "0", SET_AT_RUN_TIME,
+    "A node always asks three other members to repeat a failed probe.", OPTION_RETIRED)
+OPTION("gossip-health-max", uint32_t, gossip_health_max, RANGE(NUMBER, 0, 32),
+    "0", SET_AT_RESTART,
+    "The maximum local health score is always 8.", OPTION_RETIRED)
+OPTION("gossip-retransmit-mult", uint32_t, gossip_retransmit_mult, RANGE(NUMBER, 0, 20),
+    "0", SET_AT_RUN_TIME,
+    "The number of times that a rumor is sent depends only on the number of members.",
+    OPTION_RETIRED)
+OPTION("gossip-suspicion-mult", uint32_t, gossip_suspicion_mult, RANGE(NUMBER, 0, 100),
+    "0", SET_AT_RUN_TIME,
+    "Use gossip-probe-ms to change the suspicion timeout.", OPTION_RETIRED)
+OPTION("gossip-suspicion-max-mult", uint32_t, gossip_suspicion_max_mult, RANGE(NUMBER, 0, 100),
+    "0", SET_AT_RUN_TIME,
+    "Use gossip-probe-ms to change the suspicion timeout.", OPTION_RETIRED)
+OPTION("gossip-push-pull-ms", uint32_t, gossip_push_pull_ms, RANGE(NUMBER, 0, 3600000),
+    "0", SET_AT_RUN_TIME,
+    "A node always exchanges its full member list every 30 seconds.", OPTION_RETIRED)
 OPTION("anti-entropy-interval-ms", uint32_t, anti_entropy_interval_ms, RANGE(NUMBER, 10, 60000),
     "1000", SET_AT_RUN_TIME,
     "Interval at which replicas exchange version vectors to find missed writes.")

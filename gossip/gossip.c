@@ -27,7 +27,7 @@ struct probe {
     uint32_t number;
     bool acked, answered;           /* Any ACK arrived; a direct ACK arrived. */
     uint64_t began_ns, indirect_ns; /* Start of the probe and of its indirect phase. */
-    uint16_t asked[OPTIONS_INDIRECT_MAX];
+    uint16_t asked[TIMING_INDIRECT_PROBES];
     unsigned asked_count, nacks; /* Bit i of `nacks`: asked[i] sent a NACK. */
 };
 
@@ -74,7 +74,7 @@ struct envelope {
 
 static unsigned transmits_max(const struct gossip *gossip)
 {
-    return timing_transmits(gossip->options.timing, gossip->table.active_count);
+    return timing_transmits(gossip->table.active_count);
 }
 
 /* Lifeguard's buddy system: a datagram to a suspect starts with the rumor about that suspect. */
@@ -165,7 +165,7 @@ static void send_ping(struct gossip *gossip, uint16_t to, uint32_t number)
 /* Record evidence that this node is slow (Lifeguard, section IV-A). */
 static void worsen_health(struct gossip *gossip, unsigned by)
 {
-    gossip->stats.health = MIN(gossip->stats.health + by, gossip->options.timing->health_max);
+    gossip->stats.health = MIN(gossip->stats.health + by, (unsigned)TIMING_HEALTH_MAX);
 }
 
 static void update_rtt(struct link *link, uint64_t rtt_ns)
@@ -252,7 +252,7 @@ static void probe_on_nack(struct gossip *gossip, uint16_t from, uint32_t number)
 {
     struct probe *probe = &gossip->probe;
 
-    ASSERT(probe->asked_count <= OPTIONS_INDIRECT_MAX);
+    ASSERT(probe->asked_count <= TIMING_INDIRECT_PROBES);
     for (unsigned i = 0; i < probe->asked_count && probe->number == number; i++) {
         if (probe->asked[i] == from) {
             probe->nacks |= 1U << i;
@@ -277,7 +277,7 @@ static void probe_on_ask(struct gossip *gossip, uint64_t now_ns, uint16_t asker,
                 .number = ++gossip->number,
                 .asker_number = number,
                 .began_ns = now_ns,
-                .end_ns = now_ns + gossip->options.timing->probe_ms * 300000ULL,
+                .end_ns = now_ns + gossip->options.probe_ms * 300000ULL,
             };
             gossip->relays_ns = MIN(gossip->relays_ns, relay->end_ns);
             send_ping(gossip, target, relay->number);
@@ -306,19 +306,19 @@ static uint16_t next_target(struct gossip *gossip)
 
 static void probe_begin(struct gossip *gossip, uint64_t now_ns)
 {
-    const struct gossip_timing *timing = gossip->options.timing;
+    const uint32_t probe_ms = gossip->options.probe_ms;
     struct probe *probe = &gossip->probe;
     unsigned health = gossip->stats.health;
 
     *probe = (struct probe){.member = next_target(gossip), .began_ns = now_ns};
-    gossip->period_ns = now_ns + timing_period_ms(timing, health) * NS_PER_MS;
+    gossip->period_ns = now_ns + timing_period_ms(probe_ms, health) * NS_PER_MS;
     if (probe->member == ROSTER_NONE) {
         probe->indirect_ns = UINT64_MAX;
         return;
     }
     const struct link *link = gossip->links[probe->member];
     uint32_t timeout_ms =
-        timing_timeout_ms(timing, health, link ? link->srtt_us : 0, link ? link->rttvar_us : 0);
+        timing_timeout_ms(probe_ms, health, link ? link->srtt_us : 0, link ? link->rttvar_us : 0);
     probe->indirect_ns = now_ns + timeout_ms * NS_PER_MS;
     probe->number = ++gossip->number;
     gossip->stats.probes++;
@@ -330,7 +330,6 @@ static void probe_begin(struct gossip *gossip, uint64_t now_ns)
 static void probe_indirect(struct gossip *gossip)
 {
     struct probe *probe = &gossip->probe;
-    const unsigned wanted = gossip->options.timing->indirect;
     unsigned seen = 0;
 
     ASSERT(probe->member != ROSTER_NONE);
@@ -346,13 +345,13 @@ static void probe_indirect(struct gossip *gossip)
         if (member == probe->member || record->rumor.state != RUMOR_ALIVE) {
             continue;
         }
-        uint64_t at = seen < wanted ? seen : prng_below(&gossip->prng, seen + 1);
-        if (at < wanted) {
+        uint64_t at = seen < TIMING_INDIRECT_PROBES ? seen : prng_below(&gossip->prng, seen + 1);
+        if (at < TIMING_INDIRECT_PROBES) {
             probe->asked[at] = member;
         }
         seen++;
     }
-    probe->asked_count = MIN(seen, wanted);
+    probe->asked_count = MIN(seen, TIMING_INDIRECT_PROBES);
     for (unsigned i = 0; i < probe->asked_count; i++) {
         send_to_member(gossip, probe->asked[i], DATAGRAM_PING_REQ, probe->number, probe->member);
     }
@@ -423,7 +422,7 @@ static bool was_paused(struct gossip *gossip, uint64_t now_ns)
 {
     uint64_t late_ns = now_ns - MIN(now_ns, gossip->period_ns);
 
-    if (late_ns < gossip->options.timing->probe_ms * NS_PER_MS || MUTANT(gossip_pause_ignored)) {
+    if (late_ns < gossip->options.probe_ms * NS_PER_MS || MUTANT(gossip_pause_ignored)) {
         return false;
     }
     gossip->stats.pauses++;
@@ -639,12 +638,11 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
     uint16_t capacity = options->roster->capacity;
 
     ASSERT(options->run_id != 0);
-    ASSERT(options->timing->probe_ms > 0);
-    ASSERT(options->timing->indirect <= OPTIONS_INDIRECT_MAX);
+    ASSERT(options->probe_ms > 0);
     gossip->options = *options;
     prng_init(&gossip->prng, options->seed);
-    table_init(&gossip->table, capacity, options->self, gossip->options.timing, options->io.changed,
-               options->io.context);
+    table_init(&gossip->table, capacity, options->self, gossip->options.probe_ms,
+               options->io.changed, options->io.context);
     table_add(&gossip->table, now_ns, options->self, options->incarnation);
     gossip->links = mem_alloc_zero(capacity, sizeof(gossip->links[0]));
     gossip->contacts = mem_alloc_zero(capacity, sizeof(gossip->contacts[0]));
@@ -654,7 +652,7 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
         gossip->relays[i].target = ROSTER_NONE;
     }
     gossip->relays_ns = UINT64_MAX;
-    gossip->period_ns = now_ns + prng_below(&gossip->prng, options->timing->probe_ms * NS_PER_MS);
+    gossip->period_ns = now_ns + prng_below(&gossip->prng, options->probe_ms * NS_PER_MS);
     buf_init(&gossip->out, DATAGRAM_SIZE_MAX);
     gossip->timer = (struct timer){.fire = on_timer, .context = gossip};
     schedule(gossip);

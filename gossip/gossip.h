@@ -52,7 +52,7 @@ struct gossip_options {
     uint64_t incarnation; /* This process's first incarnation, from rumor_incarnation. */
     uint64_t run_id;      /* Random per process, and never 0. */
     uint64_t seed;
-    const struct gossip_timing *timing;     /* Borrowed. probe_ms and health_max must not change. */
+    uint32_t probe_ms; /* The probe period of a healthy node. It must not be 0. */
     char address[DATAGRAM_ADDRESS_MAX + 1]; /* This node's advertised address; may be empty. */
     struct gossip_io io;                    /* Every callback except `send` may be NULL. */
 };

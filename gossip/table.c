@@ -5,9 +5,8 @@
 
 enum { EXPIRES_PER_PERIOD = 5 }; /* Maximum scans of the suspects per probe period. */
 
-void table_init(struct table *table, uint16_t capacity, uint16_t self,
-                const struct gossip_timing *timing, void (*changed)(void *context, uint16_t member),
-                void *context)
+void table_init(struct table *table, uint16_t capacity, uint16_t self, uint32_t probe_ms,
+                void (*changed)(void *context, uint16_t member), void *context)
 {
     ASSERT(self < capacity);
     *table = (struct table){
@@ -15,7 +14,7 @@ void table_init(struct table *table, uint16_t capacity, uint16_t self,
         .capacity = capacity,
         .self = self,
         .suspects = mem_alloc(capacity * sizeof(table->suspects[0])),
-        .timing = timing,
+        .probe_ms = probe_ms,
         .expire_ns = UINT64_MAX,
         .changed = changed,
         .context = context,
@@ -90,13 +89,13 @@ static uint64_t deadline_ns(const struct table *table, const struct table_record
     if (record->rumor.accusers_count < timing_accusers_needed(table->active_count)) {
         return UINT64_MAX;
     }
-    return record->since_ns + NS_PER_MS * timing_suspicion_ms(table->timing, table->active_count,
+    return record->since_ns + NS_PER_MS * timing_suspicion_ms(table->probe_ms, table->active_count,
                                                               record->rumor.accusers_count);
 }
 
 static uint64_t scan_interval_ns(const struct table *table)
 {
-    return table->timing->probe_ms * NS_PER_MS / EXPIRES_PER_PERIOD;
+    return table->probe_ms * NS_PER_MS / EXPIRES_PER_PERIOD;
 }
 
 /* Update the counts, timers and broadcast queue after the member's rumor changed from `before`. */

@@ -34,7 +34,7 @@ struct table {
     uint16_t active_count;  /* Members that are alive or suspect. */
     uint16_t *suspects;
     uint16_t suspects_count;
-    const struct gossip_timing *timing;
+    uint32_t probe_ms;
     uint64_t expire_ns; /* Next time that a suspicion may expire. */
     bool left;          /* This node has announced its shutdown and no longer refutes. */
     struct broadcast broadcast;
@@ -42,11 +42,10 @@ struct table {
     void (*changed)(void *context, uint16_t member);
 };
 
-/* Initialise an empty table. `timing` is borrowed. `changed` may be NULL; it is called whenever
- * another member's state or number of accusers changes. */
-void table_init(struct table *table, uint16_t capacity, uint16_t self,
-                const struct gossip_timing *timing, void (*changed)(void *context, uint16_t member),
-                void *context);
+/* Initialise an empty table. `changed` may be NULL; it is called whenever another member's state or
+ * number of accusers changes. */
+void table_init(struct table *table, uint16_t capacity, uint16_t self, uint32_t probe_ms,
+                void (*changed)(void *context, uint16_t member), void *context);
 /* Free the table's arrays. */
 void table_release(struct table *table);
 /* Add `member` as alive. `incarnation` is 0, except for this node. */

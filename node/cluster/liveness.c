@@ -6,8 +6,9 @@
 
 enum {
     SYNC_PEERS = 16, /* A starting node exchanges the full state with about this many members. */
-    IN_FLIGHT_MS = 1000, /* A datagram can arrive this long after its sender has failed. */
-    RECENT_PERIODS = 20, /* An older datagram says nothing about the present. */
+    SYNC_PERIOD_MS = 30000, /* The interval of the exchanges with one random member. */
+    IN_FLIGHT_MS = 1000,    /* A datagram can arrive this long after its sender has failed. */
+    RECENT_PERIODS = 20,    /* An older datagram says nothing about the present. */
 };
 
 /* -- Callbacks of the failure detector. */
@@ -99,7 +100,7 @@ static void start(struct liveness *liveness, uint64_t incarnation)
         .incarnation = incarnation,
         .run_id = identity->run_id,
         .seed = identity->run_id,
-        .timing = &env->options.gossip,
+        .probe_ms = env->options.gossip_probe_ms,
         .io = {.context = liveness,
                .send = send_datagram,
                .changed = on_changed,
@@ -120,7 +121,7 @@ static void start(struct liveness *liveness, uint64_t incarnation)
     ASSERT(added);
     liveness->gossip = gossip_new(&options, env->now.ns);
     liveness->incarnation = incarnation;
-    liveness->sync_at_ns = node_env_after_ns(env, env->options.gossip_push_pull_ms);
+    liveness->sync_at_ns = node_env_after_ns(env, SYNC_PERIOD_MS);
 }
 
 void liveness_forget_member(struct liveness *liveness, uint16_t member)
@@ -185,7 +186,7 @@ static void exchange_with_random_member(struct liveness *liveness)
     if (chosen != NULL) {
         send_state(liveness, chosen, true /* wants_reply */);
     }
-    liveness->sync_at_ns = node_env_after_ns(env, env->options.gossip_push_pull_ms);
+    liveness->sync_at_ns = node_env_after_ns(env, SYNC_PERIOD_MS);
 }
 
 void liveness_on_tick(struct liveness *liveness)
@@ -196,7 +197,7 @@ void liveness_on_tick(struct liveness *liveness)
     bool is_running = env->state == NODE_BOOTSTRAPPING || env->state == NODE_SERVING;
 
     if (!is_running || identity->phase < PHASE_STORED || liveness->members->count == 1 ||
-        env->options.gossip.probe_ms == 0) {
+        env->options.gossip_probe_ms == 0) {
         return;
     }
     if (liveness->gossip == NULL || incarnation > liveness->incarnation) {
@@ -291,7 +292,7 @@ static bool is_sign_of_life(const struct liveness *liveness, uint16_t member, ui
     const struct node_env *env = liveness->env;
 
     return at_ns > liveness->links->peers[member].changed_ns + IN_FLIGHT_MS * NS_PER_MS &&
-           node_env_since_ms(env, at_ns) < (uint64_t)RECENT_PERIODS * env->options.gossip.probe_ms;
+           node_env_since_ms(env, at_ns) < (uint64_t)RECENT_PERIODS * env->options.gossip_probe_ms;
 }
 
 enum udp_state liveness_udp_state(const struct liveness *liveness, uint16_t member)

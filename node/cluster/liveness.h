@@ -29,7 +29,7 @@ struct liveness {
 /* Free the failure detector, if it has started. */
 void liveness_release(struct liveness *liveness);
 /* Start or restart gossip if necessary, follow the member table, and exchange the full state with a
- * random member every gossip-push-pull-ms. */
+ * random member every 30 seconds. */
 void liveness_on_tick(struct liveness *liveness);
 /* Stop monitoring a member whose index passes to a new member. */
 void liveness_forget_member(struct liveness *liveness, uint16_t member);

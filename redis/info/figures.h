@@ -353,10 +353,10 @@
         "Replicated writes not sent because the peer was disconnected or its queue was full.") \
     SAMPLED(peer_publishes_dropped, view->peer_publishes_dropped, COUNTER, RINGFORT, \
         "kind=publish", "Published messages not sent to a peer.") \
-    SAMPLED(gossip_probe_ms, clients->options->gossip.probe_ms, GAUGE, GOSSIP, NULL, \
+    SAMPLED(gossip_probe_ms, clients->options->gossip_probe_ms, GAUGE, GOSSIP, NULL, \
         "The probe period.") \
     SAMPLED(gossip_local_health, view->gossip.health, GAUGE, GOSSIP, NULL, \
-        "0 normally, and up to gossip-health-max while this node misses responses.") \
+        "0 normally, and up to 8 while this node misses responses.") \
     SAMPLED(gossip_probes, view->gossip.probes, COUNTER, GOSSIP, "ringfort_gossip_probes_total", \
         "Gossip probes sent.") \
     SAMPLED(gossip_probes_failed, view->gossip.probes_failed, COUNTER, GOSSIP, \

@@ -59,7 +59,7 @@ static void begin(struct fuzz_gossip *it)
                                      .incarnation = it->incarnation,
                                      .run_id = LIFE,
                                      .seed = 1,
-                                     .timing = &default_options()->gossip,
+                                     .probe_ms = default_options()->gossip_probe_ms,
                                      .io = {.context = it, .send = on_send}};
     roster_init(&it->roster, MEMBERS);
     for (uint16_t i = 0; i < MEMBERS; i++) {

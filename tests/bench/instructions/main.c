@@ -60,7 +60,7 @@ static void set_up(struct cluster *cluster)
     cluster->hooks = (struct cluster_hooks){.step = step, .effect = keep_reply};
     cluster->network_ns = TICK_NS;
     cluster->options->cache_bytes = 1 << 30; /* The shell would derive it from the machine. */
-    cluster->options->gossip.probe_ms = 0;
+    cluster->options->gossip_probe_ms = 0;
     cluster->options->secret_size = 32;
     memset(cluster->options->secret, 's', cluster->options->secret_size);
     for (unsigned i = 0; i < NODES; i++) {

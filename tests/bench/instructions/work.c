@@ -260,7 +260,7 @@ static void start(struct cluster *cluster, bool has_zones)
     cluster->hooks = (struct cluster_hooks){.step = step, .effect = count_effect};
     cluster->network_ns = TICK_NS;
     cluster->options->cache_bytes = 1 << 30; /* The shell would derive it from the machine. */
-    cluster->options->gossip.probe_ms = 0;
+    cluster->options->gossip_probe_ms = 0;
     for (unsigned i = 0; i < cluster->hosts_count; i++) {
         struct host *host = &cluster->hosts[i];
         host->turn_ns = host->read_ns = host->scan_ns = TICK_NS;

@@ -1,5 +1,4 @@
 #include "tests/lib/harnesses/gossip_world.h"
-#include "tests/lib/default_options.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -217,7 +216,7 @@ void gossip_world_start(struct gossip_world *world, uint16_t number)
         .incarnation = rumor_incarnation(0, ++node->boot),
         .run_id = prng_next(&world->prng) | 1,
         .seed = prng_next(&world->prng),
-        .timing = &world->timing,
+        .probe_ms = GOSSIP_PROBE_MS,
         .io = {.context = node,
                .send = on_send,
                .changed = on_changed,
@@ -262,7 +261,6 @@ void gossip_world_init(struct gossip_world *world, uint16_t count, uint64_t seed
         .latency_max_us = 2000,
         .push_at_ns = PUSH_MS * (uint64_t)GOSSIP_MS,
         .cluster = "one cluster",
-        .timing = default_options()->gossip,
         .watched = ROSTER_NONE,
     };
     prng_init(&world->prng, seed);

@@ -35,9 +35,8 @@ struct gossip_world {
     uint32_t lost_permille;
     bool pushes; /* Every 30 s, each node exchanges its full state with a random peer. */
     uint64_t push_at_ns;
-    /* Settings for nodes that start later. */
+    /* The cluster name of nodes that start later. */
     const char *cluster;
-    struct gossip_timing timing; /* Initially the defaults. */
     /* Optional hook for each datagram. Returning false drops the datagram. */
     bool (*on_send)(struct gossip_world *world, uint16_t from, uint16_t to, struct bytes datagram);
     void *context;

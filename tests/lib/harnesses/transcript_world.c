@@ -420,7 +420,7 @@ void world_start(struct world *world, unsigned index)
         (void)snprintf(options->cluster_listen, sizeof(options->cluster_listen), "10.0.0.%u:6380",
                        index + 1);
     }
-    options->gossip.probe_ms = 0;
+    options->gossip_probe_ms = 0;
     node->serving = false;
     node->gets_printed = node->scans_printed = 0;
     buf_clear(&node->written);

@@ -7,7 +7,6 @@
  * time to recover from a split. A plot compares the rounds with the SWIM and Lifeguard papers. The
  * exit status is 1 after a false death or a failure to converge, and 2 for a usage error. */
 #include "gossip/timing.h"
-#include "tests/lib/default_options.h"
 #include "tests/lib/harnesses/gossip_world.h"
 
 #include <stdio.h>
@@ -131,8 +130,7 @@ static struct line report(uint16_t members, const struct arguments *arguments)
     measure(members, arguments, &line);
     /* A failed probe takes a whole period, and four reports give the shortest suspicion timeout. */
     line.shortest =
-        SUSPECTED +
-        (double)timing_suspicion_ms(&default_options()->gossip, members, 4) / GOSSIP_PROBE_MS;
+        SUSPECTED + (double)timing_suspicion_ms(GOSSIP_PROBE_MS, members, 4) / GOSSIP_PROBE_MS;
     printf("%7u %10.1f %6.1f %6.1f %8.1f %8.1f %10.0f %12llu %7llu %7u %8.1f %7.1f\n", members,
            line.suspected, line.dead, line.shortest, line.known, line.messages_s, line.bytes_s,
            (unsigned long long)line.periods, (unsigned long long)line.false_deaths, line.split_s,

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "config/address.h"
-#include "gossip/timing.h"
 #include "tests/lib/harnesses/gossip_world.h"
 #include "tests/lib/unit.h"
 
@@ -75,13 +74,13 @@ static const struct limits {
     {"hedge-ms", "50", 1, 60000},
     {"peer-alive-ms", "1000", 10, 60000},
     {"gossip-probe-ms", "500", 0, 60000},
-    {"gossip-timeout-min-ms", "50", 1, 30000},
-    {"gossip-indirect-probes", "3", 1, 8},
-    {"gossip-health-max", "8", 0, 32},
-    {"gossip-retransmit-mult", "4", 2, 20},
-    {"gossip-suspicion-mult", "5", 2, 100},
-    {"gossip-suspicion-max-mult", "6", 1, 100},
-    {"gossip-push-pull-ms", "30000", 1000, 3600000},
+    {"gossip-timeout-min-ms", "0", 0, 30000},
+    {"gossip-indirect-probes", "0", 0, 8},
+    {"gossip-health-max", "0", 0, 32},
+    {"gossip-retransmit-mult", "0", 0, 20},
+    {"gossip-suspicion-mult", "0", 0, 100},
+    {"gossip-suspicion-max-mult", "0", 0, 100},
+    {"gossip-push-pull-ms", "0", 0, 3600000},
     {"anti-entropy-interval-ms", "1000", 10, 60000},
     {"actor-gc-threshold", "16", 0, 65536},
     {"scrub-period-s", "86400", 1, 31536000},
@@ -317,31 +316,7 @@ TEST(every_key_has_its_default)
 TEST(the_gossip_tests_use_the_period_of_a_server)
 {
     given();
-    ck_assert_uint_eq(timing_period_ms(&options.gossip, 0 /* health */), GOSSIP_PROBE_MS);
-    released();
-}
-
-TEST(each_gossip_option_sets_its_own_parameter_of_the_gossip_module)
-{
-    static const char *const VALUES[][2] = {
-        {"gossip-probe-ms", "700"},          {"gossip-timeout-min-ms", "60"},
-        {"gossip-indirect-probes", "2"},     {"gossip-health-max", "11"},
-        {"gossip-retransmit-mult", "12"},    {"gossip-suspicion-mult", "13"},
-        {"gossip-suspicion-max-mult", "14"},
-    };
-    const struct gossip_timing expected = {.probe_ms = 700,
-                                           .timeout_min_ms = 60,
-                                           .indirect = 2,
-                                           .health_max = 11,
-                                           .retransmits = 12,
-                                           .suspicion_min = 13,
-                                           .suspicion_max = 14};
-
-    given();
-    for (size_t i = 0; i < ARRAY_COUNT(VALUES); i++) {
-        ck_assert_str_eq(set(VALUES[i][0], VALUES[i][1]), "");
-    }
-    ck_assert_mem_eq(&options.gossip, &expected, sizeof(expected));
+    ck_assert_uint_eq(options.gossip_probe_ms, GOSSIP_PROBE_MS);
     released();
 }
 
@@ -740,7 +715,6 @@ TEST(many_connections_share_the_memory_of_clients)
 UNIT_MAIN(every_number_takes_its_limits_and_nothing_beyond,
           every_size_takes_its_limits_and_nothing_beyond, sizes_take_units_in_any_case,
           every_key_has_its_default, the_gossip_tests_use_the_period_of_a_server,
-          each_gossip_option_sets_its_own_parameter_of_the_gossip_module,
           percentiles_are_shown_in_their_shortest_form, every_shown_value_can_be_set_again,
           a_refusal_names_the_value_and_what_is_allowed, a_password_is_never_shown,
           a_refused_value_is_shown_short_and_printable, members_are_limited_to_256,

@@ -2,7 +2,6 @@
  * extensions. */
 #include "tests/lib/harnesses/gossip_world.h"
 
-#include "tests/lib/default_options.h"
 #include "tests/lib/unit.h"
 
 static struct gossip_world world;
@@ -147,7 +146,7 @@ TEST(a_node_that_cannot_receive_slows_down_and_kills_no_member)
         ck_assert_int_ne(gossip_world_state(&world, 2, i), RUMOR_DEAD);
         ck_assert_uint_le(i == 2 ? 0 : stats_of(i).health, 1);
     }
-    ck_assert_uint_eq(stats_of(2).health, default_options()->gossip.health_max);
+    ck_assert_uint_eq(stats_of(2).health, TIMING_HEALTH_MAX);
     world.nodes[2].deaf = false;
     gossip_world_run(&world, 30000);
     ck_assert(gossip_world_knows_living(&world));
@@ -329,43 +328,6 @@ TEST(members_can_be_added_and_removed_at_any_time)
     end();
 }
 
-/* -- Options. */
-
-/* Return the time from the first suspicion of a dead member until it is declared dead. */
-static uint64_t suspicion_ms(uint32_t suspicion_min)
-{
-    gossip_world_init(&world, 10, 16);
-    world.timing.suspicion_min = suspicion_min;
-    gossip_world_start_all(&world);
-    gossip_world_run(&world, 20000);
-    gossip_world_kill(&world, 3);
-    gossip_world_watch(&world, 3);
-    gossip_world_run(&world, 180000);
-    ck_assert_uint_ne(world.dead_ns, 0);
-    uint64_t took_ms = (world.dead_ns - world.suspected_ns) / GOSSIP_MS;
-    end();
-    return took_ms;
-}
-
-TEST(the_suspicion_timeout_follows_its_option)
-{
-    ck_assert_uint_lt(suspicion_ms(5), 20 * GOSSIP_PROBE_MS);
-    ck_assert_uint_ge(suspicion_ms(20), 20 * GOSSIP_PROBE_MS);
-}
-
-TEST(local_health_is_capped_by_its_option)
-{
-    gossip_world_init(&world, 5, 17);
-    world.timing.health_max = 2;
-    world.timing.indirect = OPTIONS_INDIRECT_MAX;
-    gossip_world_start_all(&world);
-    gossip_world_run(&world, 20000);
-    world.nodes[2].deaf = true;
-    gossip_world_run(&world, 60000);
-    ck_assert_uint_eq(stats_of(2).health, 2);
-    end();
-}
-
 UNIT_MAIN(each_member_sends_as_much_in_small_groups_as_in_large_ones,
           a_dead_member_is_suspected_within_two_rounds_of_any_single_observer,
           detection_takes_the_same_few_periods_in_any_group,
@@ -378,5 +340,4 @@ UNIT_MAIN(each_member_sends_as_much_in_small_groups_as_in_large_ones,
           one_accuser_never_kills_among_three_members, gossip_recovers_after_a_network_partition,
           a_member_that_starts_again_is_alive_at_once, members_that_start_together_find_each_other,
           a_graceful_shutdown_is_announced, replayed_datagrams_change_nothing,
-          other_clusters_are_ignored, members_can_be_added_and_removed_at_any_time,
-          the_suspicion_timeout_follows_its_option, local_health_is_capped_by_its_option)
+          other_clusters_are_ignored, members_can_be_added_and_removed_at_any_time)

@@ -3,7 +3,6 @@
 #include "gossip/broadcast.h"
 #include "gossip/datagram.h"
 #include "gossip/timing.h"
-#include "tests/lib/default_options.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -128,40 +127,38 @@ TEST(the_least_transmitted_rumor_is_sent_first)
 
 /* -- Lifeguard's formulas. */
 
+enum { PROBE_MS = 500 };
+
 TEST(a_suspicion_shortens_with_each_independent_accuser)
 {
-    const uint64_t min = 5 * 500;
-    ck_assert_uint_eq(timing_suspicion_ms(&default_options()->gossip, 10, 1), 6 * min);
-    ck_assert_uint_eq(timing_suspicion_ms(&default_options()->gossip, 10, 2),
-                      6 * min - 5 * min / 2);
-    ck_assert_uint_eq(timing_suspicion_ms(&default_options()->gossip, 10, 4), min);
-    ck_assert_uint_eq(timing_suspicion_ms(&default_options()->gossip, 10, 9), min);
-    ck_assert_uint_eq(timing_suspicion_ms(&default_options()->gossip, 3, 2),
-                      min); /* No other member can confirm. */
-    ck_assert_uint_eq(timing_suspicion_ms(&default_options()->gossip, 2, 1), min);
+    const uint64_t min = 5 * PROBE_MS;
+    ck_assert_uint_eq(timing_suspicion_ms(PROBE_MS, 10, 1), 6 * min);
+    ck_assert_uint_eq(timing_suspicion_ms(PROBE_MS, 10, 2), 6 * min - 5 * min / 2);
+    ck_assert_uint_eq(timing_suspicion_ms(PROBE_MS, 10, 4), min);
+    ck_assert_uint_eq(timing_suspicion_ms(PROBE_MS, 10, 9), min);
+    ck_assert_uint_eq(timing_suspicion_ms(PROBE_MS, 3, 2), min); /* No other member can confirm. */
+    ck_assert_uint_eq(timing_suspicion_ms(PROBE_MS, 2, 1), min);
     for (unsigned n = 1; n < 5000; n += 7) {
         for (unsigned accusers = 1; accusers < 5; accusers++) {
-            ck_assert_uint_le(timing_suspicion_ms(&default_options()->gossip, n, accusers + 1),
-                              timing_suspicion_ms(&default_options()->gossip, n, accusers));
+            ck_assert_uint_le(timing_suspicion_ms(PROBE_MS, n, accusers + 1),
+                              timing_suspicion_ms(PROBE_MS, n, accusers));
         }
     }
-    ck_assert_uint_ge(timing_suspicion_ms(&default_options()->gossip, 1000, 4),
-                      3 * min * 98 / 100); /* log10 n */
-    ck_assert_uint_le(timing_suspicion_ms(&default_options()->gossip, 1000, 4),
-                      3 * min * 102 / 100);
+    ck_assert_uint_ge(timing_suspicion_ms(PROBE_MS, 1000, 4), 3 * min * 98 / 100); /* log10 n */
+    ck_assert_uint_le(timing_suspicion_ms(PROBE_MS, 1000, 4), 3 * min * 102 / 100);
 }
 
 TEST(poor_local_health_extends_the_timeouts)
 {
-    ck_assert_uint_eq(timing_period_ms(&default_options()->gossip, 0), 500);
-    ck_assert_uint_eq(timing_period_ms(&default_options()->gossip, 8), 4500);
-    ck_assert_uint_eq(timing_timeout_ms(&default_options()->gossip, 0, 0, 0), 250);
-    ck_assert_uint_eq(timing_timeout_ms(&default_options()->gossip, 0, 300, 50), 50);
-    ck_assert_uint_eq(timing_timeout_ms(&default_options()->gossip, 1, 80000, 5000), 200);
-    ck_assert_uint_eq(timing_transmits(&default_options()->gossip, 9), 4);
-    ck_assert_uint_eq(timing_transmits(&default_options()->gossip, 10), 8);
-    ck_assert_uint_eq(timing_transmits(&default_options()->gossip, 99), 8);
-    ck_assert_uint_eq(timing_transmits(&default_options()->gossip, 4000), 16);
+    ck_assert_uint_eq(timing_period_ms(PROBE_MS, 0), 500);
+    ck_assert_uint_eq(timing_period_ms(PROBE_MS, 8), 4500);
+    ck_assert_uint_eq(timing_timeout_ms(PROBE_MS, 0, 0, 0), 250);
+    ck_assert_uint_eq(timing_timeout_ms(PROBE_MS, 0, 300, 50), 50);
+    ck_assert_uint_eq(timing_timeout_ms(PROBE_MS, 1, 80000, 5000), 200);
+    ck_assert_uint_eq(timing_transmits(9), 4);
+    ck_assert_uint_eq(timing_transmits(10), 8);
+    ck_assert_uint_eq(timing_transmits(99), 8);
+    ck_assert_uint_eq(timing_transmits(4000), 16);
 }
 
 /* -- The wire format. */

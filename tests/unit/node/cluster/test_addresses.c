@@ -53,7 +53,7 @@ static void create_at_level(bool has_gossip, uint8_t feature_level)
     cluster.options->partitions = 4;
     cluster.options->requests_max = 1000;
     if (!has_gossip) {
-        cluster.options->gossip.probe_ms = 0;
+        cluster.options->gossip_probe_ms = 0;
     }
     cluster.now_ns = cluster.stats_ns = NS_PER_SECOND;
     for (nodes_count = 0; nodes_count < FOUNDERS; nodes_count++) {
