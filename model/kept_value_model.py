@@ -16,7 +16,7 @@ import states
 
 MUTANTS = ("yes_without_value", "not_copied", "copy_not_logged", "any_value_taken")
 READ, OWN = 2, 4
-VERSIONS = {1: "older", READ: "read", 3: "in the gap", OWN: "read", 5: "newer"}
+VERSIONS = {1: "older", READ: "read", 3: "skipped", OWN: "read", 5: "newer"}
 Voter = collections.namedtuple("Voter", "rank value vote copy is_applied")
 
 

@@ -8,7 +8,7 @@
 
 enum {
     /* The stored bound is this far ahead of the HLC, and a crash advances the HLC by as much. A
-     * leap of more than RANK_GAP_MS would make the other nodes refuse flushes in flight. */
+     * leap of more than RANK_HORIZON_MS would make the other nodes refuse flushes in flight. */
     HLC_AHEAD_MS = 1000,
     MEMBER_BITS = 20,
     RANDOM_BITS = 64 - MEMBER_BITS - ACTOR_GENERATION_BITS,

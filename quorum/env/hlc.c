@@ -48,14 +48,14 @@ static int64_t monotonic_ms(const struct env *env)
     return (int64_t)(env->now.ns / NS_PER_MS);
 }
 
-/* The timestamp of a transaction is up to RANK_GAP_MS old. */
+/* The timestamp of a transaction is up to RANK_HORIZON_MS old. */
 static void note_jump(struct env *env, int64_t common_ms)
 {
     int64_t slowest_ms = MAX(common_ms - env->config->max_clock_drift_ms, (int64_t)0);
     int64_t hlc_ms = MAX((int64_t)(env->hlc >> 16), slowest_ms);
 
     env->wall_clock.jump_ms = slowest_ms;
-    env->wall_clock.jump_hlc = (uint64_t)MAX(hlc_ms - RANK_GAP_MS, (int64_t)0) << 16;
+    env->wall_clock.jump_hlc = (uint64_t)MAX(hlc_ms - RANK_HORIZON_MS, (int64_t)0) << 16;
 }
 
 void wall_clock_start(struct env *env, int64_t stored_ms)

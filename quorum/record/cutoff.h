@@ -21,8 +21,8 @@
 
 /* The time from the close to the cut-off is the request timeout plus this margin: three seconds by
  * default. Guarantee 16 protects a write that begins six seconds after the close. The three seconds
- * in between are needed because a transaction can get a rank that is up to RANK_GAP_MS older than
- * its node's clock, and because the clocks of two nodes can differ. */
+ * in between are needed because a transaction can get a rank that is up to RANK_HORIZON_MS older
+ * than its node's clock, and because the clocks of two nodes can differ. */
 enum { CUTOFF_MARGIN_MS = 2000 };
 
 /* The cut-off of one command. It belongs to the caller of an operation or a transaction, and must

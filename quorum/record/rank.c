@@ -54,10 +54,10 @@ bool rank_is_plain(struct rank rank)
 
 int64_t rank_written_ms(struct rank rank)
 {
-    bool ends_gap = rank.revision > 0 && dot_equal(rank.origin, RANK_BOTTOM.origin);
+    bool is_at_horizon = rank.revision > 0 && dot_equal(rank.origin, RANK_BOTTOM.origin);
     int64_t timestamp_ms = (int64_t)(rank.timestamp >> 16);
 
-    return timestamp_ms + (ends_gap && timestamp_ms > 0 ? RANK_GAP_MS : 0);
+    return timestamp_ms + (is_at_horizon && timestamp_ms > 0 ? RANK_HORIZON_MS : 0);
 }
 
 int64_t object_written_ms(const struct object *object)

@@ -1,9 +1,9 @@
 /* quorum/record/rank.h - the position of a version in the order of its key, without its dot.
  *
  * A transaction writes directly above a recent version that it read, by raising `revision` (Burke,
- * Cheng and Lloyd, Gryff, NSDI 2020). Above an older version it leaves a gap (vnode/settling.h).
- * Several versions can have one rank: they are copies of one transaction's write, or of a plain
- * write that was forwarded.
+ * Cheng and Lloyd, Gryff, NSDI 2020). If the version is older, the transaction writes at the
+ * horizon, and skips the ranks in between (vnode/settling.h). Several versions can have one rank:
+ * they are copies of one transaction's write, or of a plain write that was forwarded.
  */
 #pragma once
 
@@ -13,7 +13,7 @@ enum { RANK_SIZE = 32 };
 
 /* A transaction's timestamp is at most this far behind the hybrid clock of its issuer. The value is
  * part of the peer protocol: serializability needs all members to use the same one. */
-enum { RANK_GAP_MS = 2000 };
+enum { RANK_HORIZON_MS = 2000 };
 
 struct rank {
     uint64_t timestamp;
@@ -39,7 +39,7 @@ struct rank rank_to_exceed(const struct object *object);
 /* Return true for the rank of a version that no transaction has written, such as that of a SET. */
 bool rank_is_plain(struct rank rank);
 /* Return the time in Unix ms at which a version of this rank was written, by the hybrid clock. The
- * result is up to RANK_GAP_MS early if a transaction has changed a value of about that age.
+ * result is up to RANK_HORIZON_MS early if a transaction has changed a value of about that age.
  * Return 0 if the rank has no time, as in the keys that transactions of older builds created. */
 int64_t rank_written_ms(struct rank rank);
 /* Return rank_written_ms of the newest version of `object`, or 0 if it has none. */

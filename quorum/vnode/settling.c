@@ -17,9 +17,9 @@ enum { STEADY_ROUNDS = 3 };
 
 static uint64_t horizon_of(uint64_t hlc)
 {
-    const uint64_t gap = (uint64_t)RANK_GAP_MS << 16;
+    const uint64_t distance = (uint64_t)RANK_HORIZON_MS << 16;
 
-    return hlc > gap ? hlc - gap : 0;
+    return hlc > distance ? hlc - distance : 0;
 }
 
 uint64_t settling_horizon(const struct env *env)
@@ -32,11 +32,11 @@ uint64_t settling_collectable(uint64_t hlc)
     return MUTANT(txn_young_tombstone_collected) ? UINT64_MAX : horizon_of(horizon_of(hlc));
 }
 
-struct rank settling_gap_end(const struct env *env)
+struct rank settling_horizon_rank(const struct env *env)
 {
     struct rank end = {settling_horizon(env), RANK_BOTTOM.origin, 0};
 
-    return MUTANT(no_gap) ? RANK_BOTTOM : rank_max(end, RANK_BOTTOM);
+    return MUTANT(no_horizon) ? RANK_BOTTOM : rank_max(end, RANK_BOTTOM);
 }
 
 /* Return true for the rank of a plain write that a transaction may have skipped. */
@@ -58,16 +58,17 @@ bool settling_refuses(const struct locks *locks, const struct message *write,
 
     /* The versions are only read. */
     sent.versions = (struct version *)message_versions(write, &sent.versions_count);
-    if (key_is_range_tombstone(write->key)) { /* Any of its keys may have a gap. */
+    if (key_is_range_tombstone(write->key)) {
+        /* A transaction may have skipped the rank of the flush in any of its keys. */
         return write->type == MESSAGE_WRITE && is_late(env, rank_of(sent.versions)) &&
-               !MUTANT(txn_flush_in_gap);
+               !MUTANT(txn_late_flush);
     }
     const struct version *top = object_top(&sent);
     if (top == NULL || !is_late(env, rank_of(top)) ||
-        (write->type == MESSAGE_WRITE ? MUTANT(txn_set_in_gap) : MUTANT(txn_repair_in_gap))) {
+        (write->type == MESSAGE_WRITE ? MUTANT(txn_late_set) : MUTANT(txn_late_repair))) {
         return false;
     }
-    if (locks_have(locks, write->key, LOCK_WRITE) && !MUTANT(txn_gap_ignores_lock)) {
+    if (locks_have(locks, write->key, LOCK_WRITE) && !MUTANT(txn_late_ignores_lock)) {
         return true;
     }
     bool is_held = write->type == MESSAGE_REPAIR && write->repair.may_be_absent;
@@ -82,7 +83,7 @@ bool settling_refuses(const struct locks *locks, const struct message *write,
     }
     /* A value may have been skipped by a transaction whose tombstone is collected. A tombstone
      * may have been collected itself, and agrees with an empty record in any case. */
-    return !is_held && top->kind == VERSION_VALUE && !MUTANT(txn_gap_ignores_gc);
+    return !is_held && top->kind == VERSION_VALUE && !MUTANT(txn_late_ignores_gc);
 }
 
 /* Return true if this vnode has all but the most recent writes of another replica. */

@@ -23,7 +23,7 @@
     X(blind_del, 2, "DEL runs the query phase before it writes")                                   \
     X(low_timestamp, 2, "a write gets a timestamp above the versions that it replaces")            \
     X(ties_by_arrival, 2, "the dot breaks a tie between equal timestamps")                         \
-    X(no_gap, 16, "a transaction outranks the plain writes that are seconds older")                \
+    X(no_horizon, 16, "a transaction outranks the plain writes that are seconds older")            \
     X(absent_delete_leaves_nothing, 16,                                                            \
       "a delete of nothing leaves a tombstone if a replica is away")                               \
     X(paused_write_applied, 16, "a write is not applied after a long pause")                       \
@@ -478,12 +478,12 @@
     X(txn_write_no_wait, 3, "a plain write waits for the locks of its key")                        \
     X(txn_write_passes_shared_lock, 3, "a plain write waits for shared locks too")                 \
     X(txn_vouches_beside_lock, 3, "a locked key does not count as holding a plain write")          \
-    X(txn_set_in_gap, 3, "a replica does not acknowledge a SET that a transaction has skipped")    \
-    X(txn_flush_in_gap, 3, "a replica acknowledges no flush below its horizon")                    \
-    X(txn_repair_in_gap, 3, "a read does not return a value that a transaction has skipped")       \
+    X(txn_late_set, 3, "a replica does not acknowledge a SET that a transaction has skipped")      \
+    X(txn_late_flush, 3, "a replica acknowledges no flush below its horizon")                      \
+    X(txn_late_repair, 3, "a read does not return a value that a transaction has skipped")         \
     X(txn_late_counts_after_move, 3, "a move does not make the refusal of a skipped SET count")    \
-    X(txn_gap_ignores_lock, 3, "a replica refuses a late write to a locked key")                   \
-    X(txn_gap_ignores_gc, 3, "a replica refuses a late value that it does not hold")
+    X(txn_late_ignores_lock, 3, "a replica refuses a late write to a locked key")                  \
+    X(txn_late_ignores_gc, 3, "a replica refuses a late value that it does not hold")
 
 /* Mutants of the page collector, after those of model/collection_model.py
  * (tests/unit/keyspace/gc/test_page_gc.c). */

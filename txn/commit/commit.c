@@ -634,7 +634,7 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
     struct env *env = txn->protocol->env;
     bool rechecks = last == txn->next;
     uint64_t sent_hlc =
-        /* The clock is read before the ranks are chosen, so that none is more than RANK_GAP_MS
+        /* The clock is read before the ranks are chosen, so that none is more than RANK_HORIZON_MS
          * behind `sent_hlc`. The voters judge the age of the ranks by that time (rules 3 and
          * 4b). */
         hlc_next(env, 0);

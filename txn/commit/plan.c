@@ -132,14 +132,14 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, struct txn_accesses 
     return OUTCOME_DONE;
 }
 
-/* Return the rank of a new version: directly above the one that was read, or above the gap if that
+/* Return the rank of a new version: directly above the one that was read, or at the horizon if that
  * is old (rule 3). With a fresh rank, the transaction would hide a SET in flight that it has not
  * read, and that SET would be acknowledged and lost. */
 static struct rank rank_of_write(struct env *env, const struct txn_access *access)
 {
     struct rank rank = access->blind || MUTANT(txn_fresh_rank)
                            ? (struct rank){hlc_next(env, 0), {env->options.actor, 1}, 0}
-                           : rank_max(access->read.rank, settling_gap_end(env));
+                           : rank_max(access->read.rank, settling_horizon_rank(env));
 
     rank.revision++;
     if (!access->blind && !MUTANT(txn_fresh_rank)) {

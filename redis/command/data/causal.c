@@ -31,7 +31,7 @@ static int64_t ttl_ms(const struct version *version, int64_t wall_ms)
     return version->expiry_ms == 0 ? -1 : MAX(version->expiry_ms - wall_ms, (int64_t)0);
 }
 
-/* A transaction keeps the timestamp of a version that is less than RANK_GAP_MS old. */
+/* A transaction keeps the timestamp of a version that is less than RANK_HORIZON_MS old. */
 static bool has_approximate_time(const struct version *version)
 {
     return (version->flags & VERSION_TRANSACTIONAL) != 0;

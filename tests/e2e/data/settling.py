@@ -8,7 +8,7 @@ from chaos.support.resp import Error
 from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
 
-GAP_S = 2  # A transaction ranks at most this far behind the clock.
+HORIZON_S = 2  # A transaction ranks at most this far behind the clock.
 LATER = {  # key: (the later write, the value that must remain)
     "deleted": (("DEL", "deleted"), None),
     "created": (("DEL", "created"), None),
@@ -39,7 +39,7 @@ def later_writes_stay_when_the_node_returns(cluster):
         for key in [*LATER, "untouched"]:
             check_equal(succeed(connection, "RF.WITH", "W", 1, "CONSISTENCY", "quorum", "SET", key, 100), "OK", key)
     first.kill()
-    settled = time.monotonic() + GAP_S + 1
+    settled = time.monotonic() + HORIZON_S + 1
     for node in others:
         node.start()
     for node in others:

@@ -253,7 +253,7 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
                                      is_rare_slow_transaction, "internals/transactions.md",
                                      "After a no, the next attempt reads the stale keys through a "
                                      "quorum"},
-    /* The hybrid clocks differ by more than RANK_GAP_MS, until the last node has followed. */
+    /* The hybrid clocks differ by more than RANK_HORIZON_MS, until the last node has followed. */
     [EXCUSE_TIME_LEAPS] = {"time_leaps", ANOMALY_ERROR, SCOPE_CLUSTER, false, is_uncertain,
                            FAILURE_MODES,
                            "If the clocks differ by more than two seconds, writes can end with "
@@ -605,7 +605,7 @@ static void observe_clocks(struct sim *sim)
     struct spread wall = SPREAD(sim, wall_ms), hybrid = SPREAD(sim, hybrid_ms);
     int64_t deferral_ms = wall.high_ms - SPREAD(sim, deletion_ms).low_ms;
 
-    set_cluster_cause(sim, EXCUSE_TIME_LEAPS, hybrid.high_ms - hybrid.low_ms > RANK_GAP_MS);
+    set_cluster_cause(sim, EXCUSE_TIME_LEAPS, hybrid.high_ms - hybrid.low_ms > RANK_HORIZON_MS);
     set_cluster_cause(sim, EXCUSE_EXPIRY_DISPUTED,
                       ever_ms >= SKEW_MS && wall.high_ms - wall.low_ms > DRIFT_MAX_MS);
     set_cluster_cause(sim, EXCUSE_CONTEXT_AHEAD, ever_ms > CONTEXT_AHEAD_MS);

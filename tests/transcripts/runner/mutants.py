@@ -86,7 +86,7 @@ KILLED_BY = {
     "convergent_creation_keeps_ttl": "an_emptied_collection_loses_its_ttl",
     "convergent_ttl_ends_by_wall_clock": "a_ttl_while_the_hybrid_clock_is_ahead",
     "convergent_series_begins_by_hlc": "a_ttl_while_the_hybrid_clock_is_ahead",
-    "no_gap": "an_uncertain_set_undoes_no_later_write",
+    "no_horizon": "an_uncertain_set_undoes_no_later_write",
     "absent_delete_leaves_nothing": "a_delete_of_nothing_outranks_an_uncertain_set",
     "hlc_stands_still": "a_write_settles_after_a_clock_was_ahead",
     "paused_write_applied": "a_write_is_not_applied_after_a_long_pause",

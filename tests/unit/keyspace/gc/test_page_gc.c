@@ -17,7 +17,7 @@
 enum mutant mutant_on;
 
 enum {
-    STALL_MS = RANK_GAP_MS - 100, /* A replica still accepts a write or PREPARE of this age. */
+    STALL_MS = RANK_HORIZON_MS - 100, /* A replica still accepts a write or PREPARE of this age. */
     PROMPT_MS = 3000,
     LATE_MS = 15000, /* Enough for recovery, anti-entropy and the turns of all replicas. */
 };

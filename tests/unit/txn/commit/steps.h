@@ -6,7 +6,7 @@
 
 enum { A, B, C, D, E, F, G };
 
-enum { TOMBSTONE_MS = 2 * RANK_GAP_MS }; /* The age at which a tombstone can be collected. */
+enum { TOMBSTONE_MS = 2 * RANK_HORIZON_MS }; /* The age at which a tombstone can be collected. */
 
 /* SET, or DEL if `value` is NULL. */
 static inline const struct outcome_of *set(struct txn_cluster *cluster, uint16_t node,

@@ -196,7 +196,7 @@ static void the_prepare_of_a_dead_coordinator_is_late(void)
     struct rule *late = hold(M(TXN_PREPARE), "D", ALL);
     run(D, "put x");
     crash("D");
-    pass(RANK_GAP_MS + 100);
+    pass(RANK_HORIZON_MS + 100);
     release(late);
     pass(500);
     expect(shows(run(B, "get x")->outcome, NULL));
@@ -970,7 +970,7 @@ static struct rule *delay_a_write(const char *command)
     run(A, "set x");
     struct rule *late = hold(M(WRITE), "C", "AB");
     run(C, command);
-    pass(RANK_GAP_MS + 100);
+    pass(RANK_HORIZON_MS + 100);
     return late;
 }
 
@@ -988,7 +988,7 @@ static void a_set_is_skipped_before_a_move(void)
     run(A, "set x");
     struct rule *late = hold(M(WRITE), "C", "ABD");
     run(C, "set x");
-    pass(RANK_GAP_MS + 100);
+    pass(RANK_HORIZON_MS + 100);
     run(A, "swap x");
     begin_move("BCD", ALL);
     release(late);
@@ -1110,12 +1110,12 @@ static const struct scenario {
     ROW(txn_write_no_wait, two_sets_straddle_a_transaction),
     ROW(txn_write_passes_shared_lock, a_set_overtakes_a_read),
     ROW(txn_vouches_beside_lock, a_get_sees_a_set_that_overtakes_a_read),
-    ROW(txn_set_in_gap, a_set_is_skipped),
+    ROW(txn_late_set, a_set_is_skipped),
     ROW(txn_late_counts_after_move, a_set_is_skipped_before_a_move),
-    ROW(txn_flush_in_gap, a_flush_is_skipped),
-    ROW(txn_repair_in_gap, a_skipped_set_is_read),
-    ROW(txn_gap_ignores_lock, a_skipped_delete_meets_the_lock),
-    ROW(txn_gap_ignores_gc, a_skipped_set_arrives_after_tombstone_gc),
+    ROW(txn_late_flush, a_flush_is_skipped),
+    ROW(txn_late_repair, a_skipped_set_is_read),
+    ROW(txn_late_ignores_lock, a_skipped_delete_meets_the_lock),
+    ROW(txn_late_ignores_gc, a_skipped_set_arrives_after_tombstone_gc),
     ROW(none, the_receipts_reach_their_limit),
     ROW(none, a_flush_overtakes_a_lock),
     ROW(none, an_expiry_overtakes_a_lock),
