@@ -83,9 +83,15 @@ static enum outcome admit(const struct txn_protocol *protocol, const struct atte
 
     for (unsigned i = 0; i < list->count; i++) {
         uint16_t member = list->members[i];
-        ready |= (uint32_t)replica_is_ready(protocol->vnodes, partition, i) << i;
-        asked |= (uint32_t)header->voters[protocol->voter_positions[member]].is_asked << i;
-        prompt |= (uint32_t)!txn_decisions_are_piling_up(&protocol->decisions, member) << i;
+        if (replica_is_ready(protocol->vnodes, partition, i)) {
+            mask_add(&ready, i);
+        }
+        if (header->voters[protocol->voter_positions[member]].is_asked) {
+            mask_add(&asked, i);
+        }
+        if (!txn_decisions_are_piling_up(&protocol->decisions, member)) {
+            mask_add(&prompt, i);
+        }
     }
     if (tally_is_met(need, ready & asked)) {
         return OUTCOME_DONE;

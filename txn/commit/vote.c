@@ -136,10 +136,13 @@ static bool is_on_quorum(const struct check *check, uint16_t partition, struct d
     const struct env *env = check->voter->env;
     const struct vnode *vnode = &check->voter->layer->vnodes.partitions[partition];
     const struct replica_list *list = &env->replicas[partition];
-    uint32_t holders = 1U << list->self;
+    uint32_t holders = 0;
 
+    mask_add(&holders, (unsigned)list->self);
     for (unsigned i = 0; i < list->count; i++) {
-        holders |= (uint32_t)(vnode->report_valid[i] && dotset_has(&vnode->reports[i], dot)) << i;
+        if (vnode->report_valid[i] && dotset_has(&vnode->reports[i], dot)) {
+            mask_add(&holders, i);
+        }
     }
     return tally_is_met(tally_of_r_and_w(list, &env->replica_sets[partition]), holders);
 }
