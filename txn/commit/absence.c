@@ -15,7 +15,8 @@ struct txn_absence_slot {
     uint64_t hash;
     struct rank rank;
     uint64_t collected_ns;
-    uint64_t evicted_ns; /* When the last tombstone of another key was collected; 0: never. */
+    /* When the tombstone that this key has displaced was collected; 0: none. */
+    uint64_t evicted_ns;
 };
 
 static uint64_t hash_of(const struct txn_absences *absences, struct bytes key)
@@ -29,8 +30,8 @@ static void on_collected(void *context, struct bytes key, const struct version *
     struct rank rank = rank_of(version);
 
     /* Only the deletes that WATCH must notice are remembered. A tombstone of the lowest rank has
-     * deleted nothing. One that a flush implies can be on a key that was already absent, and would
-     * fail an EXEC although that key has not changed. */
+     * deleted nothing. A tombstone that stands for a flush (VERSION_IMPLIED) can be on a key that
+     * was absent already, and would fail an EXEC although that key has not changed. */
     if (key_is_internal(key) || key_is_range_tombstone(key) ||
         (version->flags & VERSION_IMPLIED) != 0 || rank_compare(rank, RANK_BOTTOM) <= 0) {
         return;

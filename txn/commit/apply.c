@@ -41,9 +41,12 @@ static void set_state(struct entry_part *part, struct entry_item *item, enum ite
     part->entry->unfinished_count -= state == ITEM_FINISHED;
 }
 
-/* Go on with an item for which no dot will arrive. A voter that has said no holds no lock, so it
- * may have collected a later tombstone of the key, and a new dot would bring the deleted value
- * back. Nor can it be sure of the outcome (rule 11). It leaves the version to anti-entropy. */
+/* Go on with an item for which no dot will arrive. A voter that has said yes issues its own.
+ *
+ * A voter that has said no skips the item, and leaves the version to anti-entropy. It holds no
+ * lock, so it may have collected a later tombstone of the key, and a new dot would bring the
+ * deleted value back. Nor can it trust the outcome, which may come from a recovery that ran after
+ * the voters had forgotten the attempt (rule 11). */
 static void do_without_issuer(struct entry_part *part, struct entry_item *item)
 {
     set_state(part, item, part->vote == PART_YES ? ITEM_NEEDS_OWN_DOT : ITEM_FINISHED);
@@ -106,9 +109,12 @@ void apply_stop_waiting(struct txn_voter *voter, struct entry *entry)
     apply_learn(voter, entry, entry->outcome, NULL, 0);
 }
 
-/* Take the dot that `from` has issued, if it passes the fence of any other write: the issuer is a
- * replica, and its actor is not being retired. Actor GC would declare such a dot applied on
- * replicas that have never got its version. */
+/* Give an item the dot that `from` has issued, or else go on without the issuer. A zero dot means
+ * that the issuer has not stored the version.
+ *
+ * The dot must pass the same checks as that of any replicated write: the issuer is a replica, and
+ * its actor is not being retired. Actor garbage collection would declare a dot of such an actor
+ * applied even on replicas that have never received its version. */
 static void take_dot(struct txn_voter *voter, struct entry_part *part, struct entry_item *item,
                      uint16_t from, struct dot dot)
 {
@@ -141,7 +147,7 @@ void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from
     }
     for (struct reader in = reader_of(dots);
          reader_left(&in) > 0 && attempt_dot_decode(&in, &dot);) {
-        /* The dots and the parts both ascend. */
+        /* Both the dots and the parts are in the order of the items' indexes. */
         while (link != &entry->parts &&
                (part_at(link)->written_count == 0 ||
                 part_at(link)->items[part_at(link)->written_count - 1].it.index < dot.index)) {
@@ -157,9 +163,10 @@ void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from
 
 /* -- Applying. */
 
-/* Return false if this node has left or copied the partition since the attempt. It may then have
- * missed a later delete of the key, which the old version would undo. It needs no version from the
- * entry, because the sources of the move have waited for theirs. */
+/* Return false if this node has left the partition since the attempt began, or has copied it anew.
+ * It must not store the item then, because it may have missed a later delete of the key, which the
+ * old version would undo. Nothing is lost, because the sources of a move send their records only
+ * after they have applied the attempts that had locks there. */
 static bool still_replicates(const struct txn_voter *voter, const struct attempt_group *group)
 {
     const struct env *env = voter->env;
@@ -210,15 +217,17 @@ bool apply_is_news(const struct attempt_item *it, const struct object *object)
            MUTANT(txn_outranked_issued);
 }
 
-/* Return false if the item has to wait. A quarantined record serves nobody until it is rebuilt from
- * the other replicas, so it needs no version.
+/* Store the version of one item, and return false if it has to wait for its record. A quarantined
+ * record is skipped, because it serves nobody until it is rebuilt from the other replicas.
  *
- * For example, a transaction that writes k has committed on n1, n2 and n3. The item of n1 needs its
- * own dot, so n1 issues one, stores the version, and adds the dot to those that it sends. n2 stores
- * the version under the dot that it has received. If the transaction changed only the TTL of k, the
- * item has no payload, and each replica takes the value from its own record. If n3 lacks that
- * value, it stores nothing. If n3 has also voted yes and holds nothing newer, it has lost the value
- * since. */
+ * For example, a transaction that writes k has committed on n1, n2 and n3. n1 is the issuer, so it
+ * takes its next dot, stores the version, and adds the dot to those that it sends. n2 stores the
+ * version under the dot that it has received.
+ *
+ * If the transaction changed only the TTL of a separate payload, the item has no value, and each
+ * replica takes that from its own record (kept_value.h). If n3 lacks the value, it stores nothing.
+ * If n3 has also voted yes and holds nothing newer, it had the value at its vote, and so reports
+ * that its disk has lost a record. */
 static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
                        const struct attempt_group *group, struct entry_item *item)
 {
@@ -235,8 +244,9 @@ static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
     }
     bool is_readable = !store_is_unreadable(store, it->key);
     bool applies = is_readable && still_replicates(voter, group);
-    /* A node that has left the partition still has its kept flushes, which count toward a quorum,
-     * even while it is joining again. */
+    /* The undo of flushes must hear of the commit even if the version is not stored here. A node
+     * that has left the partition still has the flushes that it has kept for an undo, and they
+     * count toward a quorum, even while it is joining again. */
     const struct replica_set *holders = placement_authoritative_set(voter->env, group->partition);
     bool informs_undo = applies || replica_set_index(holders, voter->env->options.self) < 0;
     bool takes_value = it->version.payload_absent && informs_undo && is_readable;
@@ -286,9 +296,10 @@ static void prefetch(struct txn_voter *voter, struct entry_part *part, uint32_t 
     }
 }
 
-/* Return true if a large entry has caught up with the records that are being read for it. If it
- * waited for each of them, it would send each dot in a message of its own, and would never end its
- * turn while the store answers from memory. */
+/* Return true if the record of this item was requested ahead of time and has not arrived yet, in an
+ * entry with many items left. The turn then ends, so that more records can arrive. If the entry
+ * waited for each record instead, it would send each dot in a message of its own, and would never
+ * end its turn while the store answers from memory. */
 static bool has_caught_up_with_reads(struct txn_voter *voter, const struct entry_part *part,
                                      uint32_t index)
 {
@@ -296,7 +307,8 @@ static bool has_caught_up_with_reads(struct txn_voter *voter, const struct entry
            store_is_loading(&voter->layer->store, part->items[index].it.key);
 }
 
-/* Return true if the entry has so many keys here that it is applied in slices. */
+/* Return true if the entry has several parts or very many keys. It is then applied in *slices* of
+ * at most SLICE_ITEMS_MAX items, one in each turn. */
 static bool is_large(const struct entry *entry)
 {
     return entry->parts_count > 1 || (!list_empty(&entry->parts) &&
@@ -340,15 +352,16 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
             set_state(part, item, ITEM_FINISHED);
         }
     }
-    /* Several messages with further dots can arrive together, and must not each get a turn. */
+    /* Several messages with further dots can arrive together, and each would apply a slice at once.
+     * An entry that is queued does nothing until its next turn. */
     if (is_sliced && count > 0 && entry->unfinished_count >= SLICE_ITEMS_MAX) {
         voter_run_later(voter, entry);
     }
 }
 
 /* Remember the attempt's publication for each key that it has written. The vote on the next write
- * of the key names it, so that subscribers get the messages in order (rule 1 of
- * model/message_order_model.py). */
+ * of the key names it, so that subscribers get the messages in order. model/message_order_model.py
+ * specifies what a voter remembers (rule 1 there). */
 static void remember_publication(struct txn_voter *voter, const struct entry *entry)
 {
     LIST_FOR (link, &entry->parts) {
@@ -383,8 +396,9 @@ static void finish(struct txn_voter *voter, struct entry *entry)
 void apply_continue(struct txn_voter *voter, struct entry *entry)
 {
     struct group_commit *commit = &voter->layer->commit;
-    /* The writes can share a later sync, because the log can repeat them. They do not if the
-     * attempt is large, since the syncs pace it, or if the node stops and has no later batch. */
+    /* These writes need no sync of their own, because the log of votes can repeat them after a
+     * crash. They get one all the same if the attempt is large, so that it advances no faster than
+     * the disk, or if the node is stopping and no later sync may follow. */
     bool defers =
         group_commit_defer(commit, !is_large(entry) && voter->env->drain_ns == UINT64_MAX);
 

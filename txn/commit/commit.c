@@ -1,24 +1,31 @@
 /* txn/commit/commit.c - the coordinator of one attempt at a transaction.
  *
- *     VOTING <-----------+
- *                        v        all have said yes, or the attempt only reads
- *     WRITING <-----> SENDING --+----------------------------------------------> ENDED
- *                        ^      |                                                  ^
- *     AWAITING_TIME <----+      +--> DECIDING (the second round) ------------------+
+ * The coordinator sends the PREPARE, counts the votes, and gives the result to its caller. The
+ * second round and the announcement of the outcome are left to decision.c, which goes on after the
+ * caller has its result. An attempt that only reads has no such decision, because it locks nothing.
  *
- * An attempt begins in UPLOADING, where it has no id and no locks yet. If links are slow, it sends
- * its large values ahead there (uploads.h).
+ * An ordinary attempt that gets a yes from all voters passes through UPLOADING, SENDING, VOTING,
+ * SENDING and ENDED. Every event calls `advance`, which takes steps until the attempt has to wait.
  *
- * SENDING chooses the next step, and never waits. An attempt can be aborted, or learn the outcome
- * from a recovery, in any phase. An abort that needs the second round leads from VOTING to
- * DECIDING.
+ *     UPLOADING --> SENDING <--> VOTING, WRITING or AWAITING_TIME
+ *                      |
+ *                      +--> [DECIDING] --> [APPLYING] --> ENDED
  *
- * A large attempt sends its guards first, then makes its direct writes, and then sends the other
- * parts one by one. An attempt that only reads has no decision. Its further rounds are parts
- * without items.
+ *     UPLOADING      If links are slow, large values are sent ahead (uploads.h). The attempt
+ *                    has no id and no locks yet.
+ *     SENDING        send_next chooses the next step. This phase waits for no other node.
+ *     VOTING         A PREPARE has been sent, and its votes are awaited.
+ *     WRITING        The direct writes are under way.
+ *     AWAITING_TIME  The caller has named a time at which the transaction is to take effect.
+ *     DECIDING       The votes have not settled the outcome, so the second round is under way.
+ *     APPLYING       A large commit has succeeded, and waits until the voters have stored it.
  *
- * A commit of many keys may pass through APPLYING before it ends, and wait there for its locks to
- * go. */
+ * A large attempt returns to SENDING many times: it sends its guards, then makes its direct writes,
+ * and then sends the other parts one by one. If an attempt that only reads needs a further round,
+ * that round is a part without items.
+ *
+ * Until its outcome is known, an attempt can be aborted, or can learn the outcome from another
+ * node's recovery. An abort that needs the second round leads from VOTING to DECIDING. */
 #include "txn/commit/commit.h"
 
 #include "base/mutant.h"
@@ -38,21 +45,27 @@
 #include "txn/commit/uploads.h"
 
 enum {
-    PROGRESS_MS = 2000, /* A bulk commit fails if it stands still for so long. */
+    PROGRESS_MS = 2000, /* A large commit fails if it stands still for so long. */
     OVERTIME_STEP_MS = 100,
     LATE_SLACK_MS = 1,
     APPLY_TIMES = 4, /* Applying a commit may take so many times as long as deciding it. */
 };
 
-/* What a voter has answered to the current part. A voter that is out gives no further yes. One that
- * is spare has refused only this attempt, as for its epoch or because a recovery has closed it. */
+/* The flags in `votes`, which say where each voter stands on the latest part.
+ *
+ *     IS_AWAITED  The part was sent to it, and it has not answered.
+ *     IS_OUT      No further yes of it counts: it has said no, was not asked, or its answer
+ *                 may be lost.
+ *     IS_SPARE    It has said no for a reason that a new attempt would probably not meet. For
+ *                 example, it was in another epoch, or had already answered a recovery. */
 enum { SAID_YES = 1, SAID_NO = 2, IS_OUT = 4, IS_AWAITED = 8, IS_SPARE = 16 };
 
 enum phase { UPLOADING, SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, APPLYING, ENDED };
 
 #define TO(phase) (1U << (phase))
 
-/* An attempt with direct writes or a time is two-round, so it is aborted without DECIDING. */
+/* WRITING and AWAITING_TIME never lead to DECIDING. An attempt in these phases is two-round or only
+ * reads, so its coordinator can abort it without a second round. */
 static const unsigned TRANSITIONS[] = {
     [UPLOADING] = TO(SENDING) | TO(ENDED),
     [SENDING] =
@@ -72,20 +85,22 @@ struct transaction {
     struct txn_protocol *protocol;
     struct txn_commit_waiter waiter;
     struct txn_accesses accesses;
-    uint16_t *groups; /* By access. */
+    uint16_t *groups; /* By access: the index of its group in `header`. */
     struct txn_order order;
     bool is_bulk;
     bool is_split; /* The items do not fit one part. */
 
-    uint64_t large_size;     /* Of the values that may be uploaded. */
-    bool has_uploads;        /* Otherwise all values travel in their parts. */
+    uint64_t large_size;     /* The bytes of all values that are large enough for an upload. */
+    bool has_uploads;        /* If false, all values travel in their parts. */
     uint32_t next_upload;    /* The first access that has not been considered for an upload. */
-    uint64_t uploading_size; /* Of the uploads that are awaited. */
+    uint64_t uploading_size; /* The bytes of the uploads that are awaited. */
     bool needs_all_voters;   /* An upload waits for every live replica, and not only a quorum. */
 
     struct attempt_header header; /* Has no voters if there are only direct writes. */
     struct bytes encoded;
     struct txn_decision *decision; /* NULL if the attempt only reads, or has been decided. */
+    /* What remains to be done after the last items have their votes: the second check of a
+     * read-only attempt, and the wait for `waiter.time_ms`. */
     bool needs_recheck, awaits_time;
     bool rechecks_alone; /* The other voters are asked only once: see may_recheck_alone. */
 
@@ -94,18 +109,22 @@ struct transaction {
     uint32_t next;     /* The first position in `order` that has not been sent. */
     uint32_t parts_count;
     bool has_sent_last;
-    bool has_left_voter; /* One that was asked for an earlier part is not asked for this one. */
-    uint8_t *votes;      /* By voter. */
+    /* A voter that the header names as asked has dropped out before the vote on the latest part. */
+    bool has_left_voter;
+    uint8_t *votes; /* By voter. */
     uint64_t began_ns, sent_ns;
     uint64_t late_ns; /* When the missing votes count as late; 0: a quorum has yet to answer. */
     enum txn_verdict proposal;
     bool has_timed_out;
     uint64_t overtime_ns;
-    uint64_t writing_cost; /* Of the direct writes in flight. */
-    bool is_overdue;       /* The attempt has met a long pause, and must not go on. */
+    uint64_t writing_cost; /* The txn_cost of the direct writes in flight. */
+    /* This process was paused for long during the attempt, so it is too late to write
+     * (may_go_on). */
+    bool is_overdue;
 
     enum outcome failure; /* Why the attempt must be aborted, or OUTCOME_DONE. */
-    enum outcome reason;  /* The weightiest reason that a voter has given, or OUTCOME_DONE. */
+    /* The reason for a no that is to be reported (weight_of), or OUTCOME_DONE. */
+    enum outcome reason;
     uint32_t *stale;
     struct txn_refusal *refusals; /* NULL, or by access. */
     bool has_receipt;
@@ -137,8 +156,9 @@ static bool has_quorums_of_yes(const struct transaction *txn)
     return attempt_find_short_group(&txn->header, txn->votes, SAID_YES) == NULL;
 }
 
-/* Extend the deadline of a bulk commit. All bulk commits of a node share one window, so a fixed
- * deadline would fail one only because others run beside it. */
+/* Extend the deadline of a large commit that has made progress. All large commits of a node share
+ * one limit on what is in flight, so with a fixed deadline, one could fail only because others run
+ * beside it. */
 static void note_progress(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
@@ -149,7 +169,8 @@ static void note_progress(struct transaction *txn)
     }
 }
 
-/* Tell the voters of progress that they cannot see, because requests may wait for their locks. */
+/* Tell the voters that the attempt is making progress, which they cannot see themselves. They pass
+ * that on to the requests that wait for its locks, which would otherwise time out. */
 static void report_progress(struct transaction *txn)
 {
     if (txn->decision != NULL && !MUTANT(commit_progress_not_relayed)) {
@@ -173,7 +194,8 @@ static void end(struct transaction *txn, enum outcome outcome)
 {
     ASSERT(outcome != OUTCOME_UNCERTAIN || txn->phase == DECIDING);
     enter(txn, ENDED);
-    /* If no rival has caused a failure, a replica may have lost an upload without notice. */
+    /* After a conflict on a key, the uploads are kept for the next attempt. Any other failure may
+     * mean that a replica has lost an upload without notice, so they are not used again. */
     if (txn->has_uploads && (outcome != OUTCOME_CONFLICT || txn->result.stale_count == 0)) {
         txn_uploads_end_all(txn->protocol->env, txn->waiter.uploads);
     }
@@ -193,9 +215,12 @@ static bool is_reason_of_minority(const struct transaction *txn)
                NULL;
 }
 
-/* Return the outcome of an attempt that was aborted. Votes can be missing although the partition
- * has a quorum, as when it moves or is slow. A new attempt may then succeed. Waiting for suspect
- * replicas is left to the caller, which knows the request's timeout. */
+/* Return what the caller is told of an attempt that was aborted.
+ *
+ * An attempt can lack votes although enough replicas are up, as when the partition has begun to
+ * move or a replica is slow. A new attempt may then succeed, so the caller gets OUTCOME_CONFLICT,
+ * or OUTCOME_SLOW_QUORUM after a timeout, in place of OUTCOME_NO_QUORUM. Whether to wait for
+ * suspect replicas is left to the caller, which knows the timeout of the request. */
 static enum outcome outcome_of_failure(const struct transaction *txn)
 {
     enum outcome outcome = txn->failure;
@@ -212,10 +237,12 @@ static enum outcome outcome_of_failure(const struct transaction *txn)
     return outcome == OUTCOME_DONE ? OUTCOME_CONFLICT : outcome;
 }
 
-/* Return true if the waiter is called only when the voters have applied the commit. They apply keys
- * more slowly than they vote on them, so a client that sends one commit of many parts after another
- * would otherwise fill their memory. A waiter can ask for the same whenever they apply in slices.
- */
+/* Return true if the caller must get its result only after the voters have applied the commit.
+ *
+ * Voters apply keys more slowly than they vote on them. If a client sent one commit of many keys
+ * and several parts after another, the unapplied ones would fill their memory, so such a commit
+ * always waits. With `awaits_applied`, a commit waits if it has either many keys or several
+ * parts. */
 static bool must_await_applied(const struct transaction *txn)
 {
     if (txn->phase != SENDING && txn->phase != DECIDING) {
@@ -253,11 +280,13 @@ static void on_decided(void *context, enum txn_verdict outcome)
     advance(context);
 }
 
+/* End an attempt whose outcome needs no further round, and announce that outcome to the voters. */
 static void conclude(struct transaction *txn, enum txn_verdict outcome)
 {
     struct txn_decisions *decisions = &txn->protocol->decisions;
 
-    /* The opposite of a proposal could differ from what the second round chooses. */
+    /* Late votes may speak for the opposite of what this node has proposed. They must be ignored,
+     * because the second round may already have chosen the proposal. */
     ASSERT(txn->phase != DECIDING || outcome == txn->proposal);
     if (txn->decision != NULL) {
         ASSERT(outcome == TXN_COMMIT || txn->header.is_two_round || has_quorum_of_no(txn) ||
@@ -286,9 +315,12 @@ static void propose(struct transaction *txn, enum txn_verdict proposal)
     tracer_leave(&txn->protocol->env->tracer, outer);
 }
 
-/* Abort the attempt. Votes may still be in flight, and a recovery that finds a quorum of yes
- * commits, so the abort must be chosen in the second round. A two-round attempt needs none, because
- * no recovery commits it unless this node has proposed that (rule 7). */
+/* Abort the attempt. If no PREPARE has left this node, it is simply dropped.
+ *
+ * Otherwise the coordinator cannot in general just declare the abort. Suppose that n1 times out
+ * while the yes votes of n2 and n3 are on their way. A recovery would find these votes and commit,
+ * so n1 must have the abort chosen in the second round. That is needless for a two-round attempt,
+ * which no recovery commits unless its coordinator has proposed that (rule 7). */
 static void abort_attempt(struct transaction *txn)
 {
     if (txn->decision != NULL && txn->parts_count == 0) {
@@ -302,8 +334,9 @@ static void abort_attempt(struct transaction *txn)
     }
 }
 
-/* Return false if it is too late to write. The client may have had an uncertain reply long ago, and
- * the commit could undo its later writes. */
+/* Return false if it is too late for the attempt to write, because this process was paused for long
+ * or the caller says so. The client may have given up long ago and written the keys again, and a
+ * commit now would undo those later writes. */
 static bool may_go_on(const struct transaction *txn)
 {
     return txn->header.only_reads ||
@@ -313,7 +346,8 @@ static bool may_go_on(const struct transaction *txn)
 
 /* -- Uploads. */
 
-/* A direct write makes its own upload. */
+/* Return true if an access writes a value that is large enough to be sent ahead. A direct write is
+ * left out, because it is a plain write, which uploads its value itself. */
 static bool may_upload(const struct env *env, const struct txn_access *access)
 {
     return message_size_is_large(access->write.value.size, env->config->large_value_bytes) &&
@@ -368,7 +402,9 @@ static struct upload_options upload_options_of(struct transaction *txn, uint32_t
     if (list->old != 0) {
         options.need.needed[1] = MAX(sets->old.r, sets->old.w);
     }
-    /* A voter that lacks this value votes on no key, and the quorum of another key may need it. */
+    /* An upload normally waits only for a quorum. A voter that is still receiving the value then
+     * gets no PREPARE, and so votes on none of its keys. If a replica of some key is missing
+     * already, that key may need this vote, so the upload waits for every replica. */
     if (txn->needs_all_voters) {
         options.need = tally_of_count(options.need, list->count);
     }
@@ -399,7 +435,8 @@ static void upload_if_slow(struct transaction *txn, uint32_t index, uint64_t par
     }
 }
 
-/* A new replica would otherwise get its values in a part, which no other message can overtake. */
+/* Send the uploaded values also to the members that have become replicas meanwhile. They would
+ * otherwise get the values in a PREPARE, which holds up all other messages on a slow link. */
 static void extend_uploads(struct transaction *txn, uint64_t part_size)
 {
     txn->needs_all_voters = lacks_replica(txn);
@@ -439,7 +476,7 @@ static bool upload_values(struct transaction *txn)
     return txn->uploading_size == 0;
 }
 
-/* -- Sending a part (rule 15). */
+/* -- Sending the PREPARE, in one part or in several (rule 15). */
 
 /* Return the position in `order` at which the next part ends. */
 static uint32_t part_end(const struct transaction *txn)
@@ -464,6 +501,8 @@ struct part {
     uint32_t first, count;
 };
 
+/* Return the items of a part that belong to the partitions of one voter. They are built in
+ * `out`. */
 static struct bytes items_for(const struct transaction *txn, const struct part *part,
                               unsigned voter, struct buf *out)
 {
@@ -550,12 +589,18 @@ static struct part encode_part(struct transaction *txn, uint32_t last)
     return part;
 }
 
-/* Return true if the other voters can make both checks of rule 16 at once. `self` is this node's
- * voter, which has just been given the first part.
+/* Return true if the other voters can make both checks of a read-only attempt (rule 16) at once,
+ * and so need only one message. `self` is this node's voter, which has just been given the first
+ * part.
  *
- * The rule needs an instant at which a quorum watches all keys. If this node watches them already,
- * and is a quorum with any one other voter, that is the instant of the other one's vote. Below
- * feature level 2, a voter would ignore the items of a part that rechecks. */
+ * The two checks prove that there was an instant at which a quorum held all the values that were
+ * read. Suppose that n1 runs MGET a b, and that n1, n2 and n3 are the replicas of both keys. n1 has
+ * checked the keys and watches them. n2 then finds both current at one instant, and says yes. If n1
+ * afterwards finds that neither has changed, n1 and n2 both held the values at that instant. This
+ * works only if this node and any one other voter are a quorum of every key.
+ *
+ * It also needs feature level 2, because an older voter ignores the items of a part that has
+ * `rechecks` set. */
 static bool may_recheck_alone(const struct transaction *txn, unsigned self)
 {
     const struct attempt_header *header = &txn->header;
@@ -573,15 +618,17 @@ static bool may_recheck_alone(const struct transaction *txn, unsigned self)
     return env_feature_level(txn->protocol->env) >= FEATURE_LEVEL_2_2;
 }
 
-/* Return true if a voter has made its last check, although this node's voter has not. */
+/* Return true if a voter is not asked again, because it was told to make both checks of a read-only
+ * attempt at once (may_recheck_alone). */
 static bool is_finished(const struct transaction *txn, unsigned voter)
 {
     return txn->rechecks_alone && txn->parts_count > 0 &&
            txn->header.voters[voter].member != txn->protocol->env->options.self;
 }
 
-/* Send a part to the voters that are asked, this node first. If its own voter meets a rival's lock
- * in the first part, the others probably have that lock too, and the attempt ends without them. */
+/* Send a part to the voters that are asked, beginning with this node's own. If that voter finds a
+ * key of the first part locked by another attempt, the others probably have the same lock. The
+ * attempt then fails at once, and nothing is sent to them. */
 static void send_to_voters(struct transaction *txn, const struct part *part,
                            struct message *message)
 {
@@ -600,7 +647,8 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
         if (!txn->has_uploads || member == env->options.self) {
             message->txn_prepare.items = items_for(txn, part, voter, &items);
         } else if (!items_without_uploads(txn, part, voter, &items, &message->txn_prepare)) {
-            txn->votes[voter] = IS_OUT; /* To the protocol, this is a lost message. */
+            /* The voter is left out, which is as safe as if its PREPARE were lost. */
+            txn->votes[voter] = IS_OUT;
             txn->has_left_voter = true;
             continue;
         }
@@ -628,15 +676,17 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
     buf_release(&items);
 }
 
-/* Send the items before `last`, or a further round of an attempt that only reads. */
+/* Send the items up to position `last` of `order` as the next part. If there are none, the part is
+ * a further round of an attempt that only reads. With `ignores_fields`, the voters do not object to
+ * what has expired since their first check. */
 static void send_part(struct transaction *txn, uint32_t last, bool ignores_fields)
 {
     struct env *env = txn->protocol->env;
     bool rechecks = last == txn->next;
     uint64_t sent_hlc =
-        /* The clock is read before the ranks are chosen, so that none is more than RANK_HORIZON_MS
-         * behind `sent_hlc`. The voters judge the age of the ranks by that time (rules 3 and
-         * 4b). */
+        /* A voter refuses a PREPARE that is too old (rule 4b), and judges that by `sent_hlc`. The
+         * clock is read before the ranks are chosen, so that no new rank (rule 3) is more than
+         * RANK_HORIZON_MS behind that time. */
         hlc_next(env, 0);
     struct part part = encode_part(txn, last);
     uint64_t left_ns = txn->pending.deadline_ns - MIN(txn->pending.deadline_ns, env->now.ns);
@@ -644,7 +694,8 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
     ASSERT(txn->failure == OUTCOME_DONE);
     ASSERT(!rechecks || txn->header.only_reads);
     if (txn->parts_count > 0) {
-        /* A recovery sees only the votes on the first part, so it must not be able to commit. */
+        /* A recovery learns only the votes on the first part. It must therefore never commit an
+         * attempt of several parts on the strength of those votes. */
         ASSERT(txn->header.is_two_round || txn->header.only_reads);
         ASSERT(has_quorums_of_yes(txn));
         pending_renumber(env, &txn->pending);
@@ -663,7 +714,8 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
         txn->has_left_voter |= is_out && txn->header.voters[i].is_asked;
         txn->votes[i] = is_out ? IS_OUT : IS_AWAITED;
     }
-    /* Two finished voters share no instant, so only the first yes of them has been counted. */
+    /* Two voters that each made both checks at once did so at different instants, and prove nothing
+     * together. Only one such yes has been counted, so this node's own is still needed. */
     ASSERT(!txn->rechecks_alone || !has_quorums_of_yes(txn));
     enter(txn, VOTING);
     txn->sent_ns = env->now.ns;
@@ -713,8 +765,8 @@ static void on_written(void *context, uint64_t index, const void *answer)
 }
 
 /* Start further direct writes, and return false if the attempt has to wait. A write can end inside
- * the call that starts it, so one turn starts at most a window of them, or other events would be
- * held up. */
+ * the call that starts it, so a limit on the writes in flight alone would let the loop hold up all
+ * other events. One turn therefore also starts no more than txn_plan_window allows. */
 static bool write_directly(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
@@ -751,10 +803,13 @@ static bool write_directly(struct transaction *txn)
            (txn->next == txn->order.direct_end && txn->writing_cost == 0);
 }
 
-/* -- Counting the votes (rules 6 to 8). */
+/* -- Counting the votes: the two shortcuts (rule 6), or else a proposal (rule 8). */
 
-/* Return true if the attempt has committed without a second round (rule 6). A mere quorum of yes
- * would not do: a recovery could miss one of those voters, find a no, and abort. */
+/* Return true if the votes alone have committed the attempt: all voters have said yes, and it is
+ * not two-round (the first shortcut, rule 6).
+ *
+ * A quorum of yes would not be enough. Suppose that n1 and n2 say yes and n3 says no, and that n1
+ * replies to its client and dies. A recovery finds one yes and one no, and aborts. */
 static bool is_unanimous(const struct transaction *txn)
 {
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
@@ -765,8 +820,9 @@ static bool is_unanimous(const struct transaction *txn)
     return !txn->header.is_two_round;
 }
 
-/* Return true if the attempt has aborted without a second round (rule 6). After fewer votes of no,
- * a recovery could still find a quorum of yes, and commit. */
+/* Return true if the votes alone have aborted the attempt: a quorum of one partition has said no
+ * (the second shortcut, rule 6). With fewer, a recovery could still find a quorum of yes, and
+ * commit. */
 static bool has_quorum_of_no(const struct transaction *txn)
 {
     for (unsigned i = 0; i < txn->header.groups_count; i++) {
@@ -779,8 +835,10 @@ static bool has_quorum_of_no(const struct transaction *txn)
     return false;
 }
 
-/* A quorum has answered. The other votes are worth as long a wait as a second round would take,
- * which is about as long as this one has taken. A voter that is known to be slower gets none. */
+/* Return the time until which the remaining votes are awaited, now that a quorum has answered.
+ * Those votes could save the second round, so they are worth as long a wait as that round would
+ * take, which is about as long as the first one has taken. If an awaited voter is known to be
+ * slower than that, there is no wait. */
 static uint64_t late_time_ns(const struct transaction *txn)
 {
     const struct env *env = txn->protocol->env;
@@ -822,10 +880,14 @@ static bool has_any(const struct transaction *txn, uint8_t mask)
     return false;
 }
 
-/* Return true if a voter of `group` that is still awaited has probably stopped. Probes detect that,
- * unless only its disk hangs. The wait therefore also ends halfway to the deadline, which leaves
- * time for the requests that wait for this attempt's locks. That limit does not apply to a bulk
- * part, which takes long on any node. */
+/* Return true if the attempt should give up on the voters of `group` that have not answered,
+ * because one of them has probably stopped. This is asked only if a new attempt could use other
+ * voters.
+ *
+ * A stopped node is recognized by its unanswered probes. A node whose disk hangs still answers
+ * probes, so the wait also ends halfway to the deadline, which leaves time for the requests that
+ * wait for this attempt's locks. A large attempt has no such limit, because its parts take long on
+ * any node. */
 static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_group *group)
 {
     enum { BULK_TIMES = 4 };
@@ -858,10 +920,13 @@ static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_g
     return false;
 }
 
-/* Return true if the attempt needs a voter that answers no probes, while a third member does. Only
- * the link to the voter may be cut, and other nodes may reach a quorum. Their requests would wait
- * for this attempt's locks until they time out, unless a recovery through a relay aborts it. A bulk
- * part keeps a voter so busy that its probes show nothing. */
+/* Return true if the attempt needs the vote of a member that answers no probes, while some other
+ * member can serve as a relay.
+ *
+ * Suppose that n1 needs the vote of n2, and that only the link between these two is cut. Other
+ * nodes still reach a quorum, and their requests would wait for this attempt's locks until they
+ * time out. n1 therefore gives up early, and has the attempt aborted through the relay. A large
+ * attempt never does so, because its parts can keep a healthy voter from answering probes. */
 static bool awaits_unreachable_voter(struct transaction *txn, const struct attempt_group *group)
 {
     struct env *env = txn->protocol->env;
@@ -889,7 +954,8 @@ static bool awaits_unreachable_voter(struct transaction *txn, const struct attem
     return false;
 }
 
-/* Return false if more votes are needed.
+/* Count the votes on the latest part. Return false if more are needed. Otherwise the attempt has
+ * either returned to SENDING with a quorum of yes from every partition, or has its `failure` set.
  *
  * For example, the voters are n1, n2 and n3, and a quorum is two of them. If n1 says yes and n2
  * reports a conflict, n3 could still make the quorum, so it is awaited briefly. If n3 says no too,
@@ -910,7 +976,8 @@ static bool count_votes(struct transaction *txn)
          * are awaited only briefly, because they will probably report it too. */
         if (hopeless == NULL &&
             !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
-            /* A new attempt can also use the voters that this one has left behind. */
+            /* If a voter has dropped out that a new attempt could use, that attempt may be quicker
+             * than the wait for a slow voter. */
             bool has_spare = txn->has_left_voter || has_any(txn, IS_SPARE);
             bool gives_up = has_spare ? awaits_stopped_voter(txn, lacking)
                                       : awaits_unreachable_voter(txn, lacking);
@@ -975,8 +1042,9 @@ static void note_refusal(struct transaction *txn, const struct message_refused_j
     txn->has_receipt |= job->has_receipt;
 }
 
-/* Voters can say no for different reasons, and the caller gets the weightiest. A conflict outweighs
- * a voter's own trouble, because the next attempt may not need that voter. */
+/* Return the priority of a reason for a no. If the voters give different reasons, the caller gets
+ * the one with the highest. A conflict comes before the trouble of one voter, such as a full disk,
+ * because the next attempt may not need that voter. */
 static unsigned weight_of(enum outcome reason)
 {
     if (reason == OUTCOME_BLOCKED) {
@@ -1000,8 +1068,9 @@ static void note_no(struct transaction *txn, const struct message_txn_vote *vote
     struct txn_commit_result *result = &txn->result;
     uint16_t blocking =
         vote->blocking_partition < env->options.partitions_count ? vote->blocking_partition : 0;
-    /* A voter that is cut off takes its locks for blocked. If this node sees a quorum of that
-     * partition, the rival can be decided, and this is an ordinary conflict. */
+    /* A voter reports OUTCOME_BLOCKED if the attempt that holds the lock seems to lack a quorum,
+     * but it may be the voter that is cut off. If this node sees a quorum of that partition, the
+     * other attempt can be decided, and this is an ordinary conflict. */
     enum outcome reason =
         vote->reason == OUTCOME_BLOCKED && vnode_has_quorum(txn->protocol->vnodes, blocking)
             ? OUTCOME_CONFLICT
@@ -1046,6 +1115,8 @@ static void note_publications(struct transaction *txn, const struct message_txn_
 
 /* -- The phases. */
 
+/* Commit an attempt all of whose parts have a quorum of yes: at once if it only reads or the vote
+ * was unanimous, and otherwise through the second round. */
 static void commit(struct transaction *txn)
 {
     ASSERT(txn->next == txn->accesses.count);
@@ -1067,7 +1138,8 @@ static void commit(struct transaction *txn)
     }
 }
 
-/* Return false if the time of the transaction has yet to come. */
+/* Return false if the attempt must go on waiting for `waiter.time_ms`. If that time is beyond the
+ * deadline, the attempt fails. */
 static bool has_reached_time(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
@@ -1089,7 +1161,8 @@ static bool has_reached_time(struct transaction *txn)
     return true;
 }
 
-/* Begin whatever comes next. */
+/* Begin the first of these that remains to be done: the guards, the direct writes, the other parts,
+ * the second check of a read-only attempt, the wait for its time, and the commit. */
 static void send_next(struct transaction *txn)
 {
     if (txn->next < txn->accesses.count && !may_go_on(txn)) {
@@ -1109,8 +1182,9 @@ static void send_next(struct transaction *txn)
     }
 }
 
-/* The votes that arrive during the second round can still make it needless. Return false if the
- * attempt has to wait. */
+/* Take one step in the current phase, and return false if the attempt has to wait. Votes are still
+ * counted during the second round, which ends early if they complete the shortcut to the proposed
+ * outcome. */
 static bool step(struct transaction *txn)
 {
     if (txn->phase == APPLYING) {
@@ -1133,7 +1207,8 @@ static bool step(struct transaction *txn)
         }
         enter(txn, SENDING);
         txn->failure = plan(txn);
-        /* Planning has visited every key, so the first of several parts gets a turn of its own. */
+        /* Planning has just visited every key, which takes long if there are many. Other events are
+         * handled before the first part is sent. */
         if (txn->is_split && txn->failure == OUTCOME_DONE &&
             txn_is_bulk(txn_cost(txn->accesses.count, 0))) {
             pending_wake_at(txn->protocol->env, &txn->pending, txn->protocol->env->now.ns + 1);
@@ -1227,6 +1302,8 @@ static bool has_any_quorum(const struct transaction *txn)
     return false;
 }
 
+/* At the deadline, abort an attempt that is still collecting votes. If a second round is needed or
+ * under way, extend the deadline in small steps, as described at txn_commit. */
 static void on_timeout(struct pending_request *pending)
 {
     struct transaction *txn = pending->context;
@@ -1303,7 +1380,8 @@ static const struct pending_kind TRANSACTION = {
 
 /* -- The beginning. */
 
-/* Set all of the header but the voters and groups, and find out how large the attempt is. */
+/* Find out how large the attempt is and which rounds it needs, and set the fields of the header
+ * that depend only on the accesses. */
 static void describe(struct transaction *txn)
 {
     struct txn_protocol *protocol = txn->protocol;
@@ -1323,8 +1401,9 @@ static void describe(struct transaction *txn)
         cost += txn_plan_cost(access);
         keys_count += access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
         header->only_reads &= !access->writes || access->role == TXN_ROLE_DIRECT;
-        /* The key may have expired by a replica's clock that is ahead of this one. At an earlier
-         * time the voters would find it live, and say no. */
+        /* The key was read as expired, perhaps on a replica whose clock is ahead of this node's.
+         * The voters judge its absence at `time_ms`, so that must not be before the expiry, or they
+         * would find the key live and say no. */
         if (!access->blind && !access->read.live) {
             header->time_ms = MAX(header->time_ms, access->read.expiry_ms);
         }
@@ -1338,12 +1417,15 @@ static void describe(struct transaction *txn)
     txn->needs_recheck = header->only_reads && txn_plan_needs_recheck(txn->accesses);
 }
 
+/* Choose the voters, give the attempt its id, and create its decision if it writes. Return
+ * OUTCOME_DONE, or the reason why the attempt cannot begin. */
 static enum outcome plan(struct transaction *txn)
 {
     struct txn_protocol *protocol = txn->protocol;
     struct env *env = protocol->env;
     struct attempt_header *header = &txn->header;
-    /* A node that has withdrawn refuses its own vote, and commits with those of the others. */
+    /* A node whose store is stalled begins no attempt that writes, unless it has withdrawn as a
+     * replica. In that case its own voter says no, and the votes of the others can commit. */
     bool is_stalled = write_stall_refuses(env) && !env->members[env->options.self].is_withdrawn;
 
     if (env->now.ns >= env->drain_ns || (!header->only_reads && is_stalled)) {

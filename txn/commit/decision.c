@@ -8,8 +8,18 @@
  *                        | +-------------------+  | outbid    | outbid
  *                        +------------------------+-----------+
  *
- * A round that takes too long begins again in INQUIRING, with a higher ballot. Every phase leads
- * directly to SPREADING once the outcome is known. */
+ *     VOTING     The coordinator is collecting the votes (commit.c).
+ *     PAUSED     The node waits for a random time, so that recoveries do not keep colliding.
+ *     ASKING     The node asks the coordinator whether it is still working on the attempt.
+ *     INQUIRING  The first phase of Paxos: a quorum of every partition must promise to ignore
+ *                lower ballots. The answers also report the votes and earlier proposals.
+ *     ACCEPTING  The second phase of Paxos: a quorum of any one partition must accept the
+ *                proposal, which is then the outcome.
+ *     SPREADING  The node sends LEARN until every voter that was asked has confirmed it.
+ *
+ * A node is *outbid* if a voter has promised a higher ballot to another node. A round that takes
+ * too long begins again in INQUIRING, with a higher ballot, and so the coordinator too can come to
+ * recover its attempt. Every phase leads directly to SPREADING once the outcome is known. */
 #include "txn/commit/decision.h"
 
 #include "base/mutant.h"
@@ -34,10 +44,13 @@ enum {
     ABSENT_MS = 10000,
     DONE_DELAY_MS = 50,
     ARENA_SIZE = 960,
-    /* The attempts that wait for one member take this part of a voter's memory budget, which is a
-     * quarter of the room for small claims. Every member can coordinate, and has an equal share. */
+    /* The attempts that wait for one member's confirmation may take this fraction of a voter's
+     * memory budget, which is a quarter of the room for small claims. Every member can coordinate,
+     * so each gets an equal share of that. */
     UNCONFIRMED_BUDGET_DIVISOR = 16,
-    UNCONFIRMED_SIZE_MAX = 16 * 1024 * 1024, /* Of one share. It also limits the resent outcomes. */
+    /* The largest such share. It also limits how many outcomes have to be sent again. */
+    UNCONFIRMED_SIZE_MAX = 16 * 1024 * 1024,
+    /* A ballot is a counter followed by the index of its proposer, so no two nodes use the same. */
     BALLOT_MEMBER_BITS = 16,
 };
 
@@ -55,22 +68,32 @@ static const unsigned TRANSITIONS[] = {
     [SPREADING] = 0,
 };
 
-/* What a voter has answered in the current phase. An absence lasts for the whole round. */
+/* The flags of each voter. Most are cleared when a phase begins.
+ *
+ *     IS_ABSENT         It was removed or has lost its log, and is not awaited in this round.
+ *     HAS_YES           It has told the recovery that its vote was yes.
+ *     HAS_PROMISED      It has promised the current ballot.
+ *     HAS_ACKNOWLEDGED  It has accepted the proposal, or in SPREADING confirmed the outcome.
+ *     MAY_ISSUE         The coordinator has its yes to all parts, so it can issue dots. */
 enum {
     IS_ABSENT = 1,
     HAS_YES = 2,
     HAS_PROMISED = 4,
     HAS_ACKNOWLEDGED = 8,
     MAY_ISSUE = 16,
-    IS_CHARGED = 32, /* The attempt is in the voter's `unconfirmed_size`. */
+    IS_CHARGED = 32, /* The attempt is counted in the voter's `unconfirmed_size`. */
 };
 
-/* The state of the rounds with a ballot above 0. */
+/* The state of one round of a recovery, which has a ballot above 0. */
 struct recovery {
-    struct attempt_group *groups; /* Those of the header, as rule 14 has changed them. */
+    /* The groups of the header, but without the replica set that a finished move has left behind
+     * (current_group, rule 14a). */
+    struct attempt_group *groups;
     /* A bit for each member that has answered this round's INQUIRE, and is no successor. */
     uint8_t confirmed[CONFIGURATION_MEMBERS_MAX / 8];
-    uint64_t newest_epoch; /* That of the configuration from which the round was planned. */
+    uint64_t newest_epoch; /* The newest epoch that this node knew when the round began. */
+    /* Of the proposals that the voters have reported as accepted, the one with the highest
+     * ballot. */
     uint64_t accepted_ballot;
     enum txn_verdict accepted;
     /* The member through which this round reaches unresponsive ones, or QUORUM_MEMBER_NONE. */
@@ -98,7 +121,9 @@ struct txn_decision {
     uint64_t reported_ns;     /* VOTING: the beginning, or the last txn_decision_report_progress. */
     uint32_t rounds_count;
     struct recovery *recovery; /* NULL until the first INQUIRE. */
-    bool awaits_coordinator;   /* SPREADING: it is no voter, and has not acknowledged. */
+    /* SPREADING: the coordinator is not among the asked voters, and has yet to confirm the
+     * outcome. */
+    bool awaits_coordinator;
     uint16_t *issuers;
     uint32_t issuers_count;
 };
@@ -137,6 +162,8 @@ static void send_to(struct txn_decisions *decisions, uint16_t member, struct mes
     }
 }
 
+/* Send a message to `member`. If the round has a relay and the member answers no probes, send a
+ * copy through the relay too. */
 static void send_in_round(const struct txn_decision *decision, uint16_t member,
                           struct message message)
 {
@@ -179,6 +206,7 @@ static uint64_t size_at_voter(const struct txn_decision *decision)
     return 2 * entry_size(&decision->header, decision->encoded) + ARENA_SIZE;
 }
 
+/* Stop counting the attempt among those that wait for the confirmation of this voter. */
 static void discharge(struct txn_decision *decision, unsigned voter)
 {
     if ((decision->flags[voter] & IS_CHARGED) != 0) {
@@ -230,7 +258,7 @@ static uint64_t patience_ns(const struct txn_decision *decision)
            NS_PER_MS;
 }
 
-/* -- Rule 11: attempts that are done. */
+/* -- Forgetting an attempt that is done (rule 11). */
 
 void txn_decisions_note_done(struct txn_decisions *decisions, uint16_t member, struct attempt_id id)
 {
@@ -273,6 +301,7 @@ static bool is_awaited(const struct txn_decision *decision, unsigned voter)
            (decision->flags[voter] & HAS_ACKNOWLEDGED) == 0;
 }
 
+/* Count the attempt in the `unconfirmed_size` of each voter that has yet to confirm its outcome. */
 static void charge_awaited_voters(struct txn_decision *decision)
 {
     for (unsigned i = 0; i < decision->header.voters_count; i++) {
@@ -290,9 +319,13 @@ static void note_acknowledged(struct txn_decision *decision, unsigned voter)
     decision->flags[voter] |= HAS_ACKNOWLEDGED;
 }
 
-/* Return true if the voters may forget the attempt. A quorum of confirmations is not enough. A
- * voter that returns with its locks, or a coordinator that still waits, would start a recovery
- * among voters that know nothing, and that could abort a commit. */
+/* Return true if the voters may forget the attempt. That needs a confirmation from every voter that
+ * was asked and from the coordinator, except for members that are gone for good.
+ *
+ * A quorum would not be enough. Suppose that n3 says yes and crashes, and that n1 and n2 commit,
+ * apply and forget the attempt. n3 returns with its lock and starts a recovery. It finds no other
+ * yes, and aborts a transaction that has committed. A coordinator that still waits could do the
+ * same. */
 static bool is_done(struct txn_decision *decision)
 {
     const struct env *env = decision->all->env;
@@ -311,7 +344,7 @@ static bool is_done(struct txn_decision *decision)
                        attempt_find_short_group(header, decision->flags, HAS_ACKNOWLEDGED) == NULL);
 }
 
-/* -- Rule 10: the outcome. */
+/* -- Announcing the outcome (rule 10). */
 
 /* Return true if txn_decisions_await_applied has no voter to wait for. */
 static bool is_applied(const struct txn_decision *decision)
@@ -341,7 +374,9 @@ static struct message learn_message(const struct txn_decision *decision)
                                           .wall_ms = wall_clock_reported_ms(decision->all->env)}};
 }
 
-/* List this node first, and then other voters until each partition has an issuer. */
+/* Choose the voters that issue the dots of the new versions, so that each partition has one. Only
+ * voters that have said yes qualify. This node is tried first, because its dots can travel in the
+ * same LEARN as the outcome. */
 static void choose_issuers(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
@@ -367,8 +402,12 @@ static void choose_issuers(struct txn_decision *decision)
     }
 }
 
-/* Send the outcome to all that have not acknowledged it, or only to `only` among them. A voter that
- * was not asked has an entry only if it has taken part in a recovery. */
+/* Send LEARN to the voters that have not confirmed the outcome. Unless `only` is
+ * QUORUM_MEMBER_NONE, send it only to that member. This may free the decision.
+ *
+ * This node's own voter learns first, so that the dots that it issues can be included. A voter that
+ * was not asked for its vote is told only after a recovery, which may have left it with an
+ * entry. */
 static void send_outcome(struct txn_decision *decision, uint16_t only)
 {
     struct txn_decisions *decisions = decision->all;
@@ -448,16 +487,20 @@ static void on_outcome(struct txn_decision *decision, enum txn_verdict outcome)
     }
 }
 
-/* -- Rules 8 and 14: quorums. */
+/* -- The quorums of Paxos (rule 8), and how they shrink when voters are lost (rule 14). */
 
 static const struct attempt_group *groups_of(const struct txn_decision *decision)
 {
     return decision->ballot > 0 ? decision->recovery->groups : decision->header.groups;
 }
 
-/* Return true if no move or rebuild of the partition can have ended since the attempt. Only then
- * may the remaining voters decide without the absent ones (rule 14). A successor could otherwise
- * hold a commit that none of them knows of. */
+/* Return true if it is certain that no node has copied the partition since the attempt began. Each
+ * current replica that is not removed must have answered this round without being a successor, and
+ * the configuration must not have changed meanwhile.
+ *
+ * Only then may the remaining voters decide without the lost ones (rule 14b). A lost voter could
+ * otherwise have handed a commit to a successor, and none of the remaining voters need know of
+ * it. */
 static bool has_no_successor(const struct txn_decision *decision, const struct attempt_group *group)
 {
     const struct env *env = decision->all->env;
@@ -475,6 +518,8 @@ static bool has_no_successor(const struct txn_decision *decision, const struct a
     return is_certain && !MUTANT(txn_no_reduced_quorum);
 }
 
+/* Return true if the voters that have a flag of `mask` are a quorum of each replica set of `group`.
+ * Fewer suffice if all the others are absent and the partition has no successor. */
 static bool has_quorum(const struct txn_decision *decision, const struct attempt_group *group,
                        uint8_t mask)
 {
@@ -527,10 +572,12 @@ static bool is_same_set(const struct attempt_header *header, const struct attemp
     return named->count == set->count && named->quorum == MAX(set->r, set->w);
 }
 
-/* Return the voters of a partition for a recovery. The attempt may name both sets of a move that
- * has since ended or was cancelled. The members of one set may then be gone, and the recovery would
- * wait forever. The set that is left stands for both, because every quorum of the move has included
- * a quorum of it. */
+/* Return the voters of a partition whose quorum a recovery needs.
+ *
+ * An attempt that began during a move names both the old and the new replicas. If the move has
+ * since ended or was cancelled, the members of one set may be gone, and the recovery would wait for
+ * them forever. It therefore uses only the set that is left. That is safe, because every quorum
+ * during the move has included a quorum of that set. */
 static struct attempt_group current_group(const struct txn_decision *decision,
                                           const struct attempt_group *named)
 {
@@ -583,10 +630,13 @@ static void propose(struct txn_decision *decision, enum txn_verdict proposal)
     evaluate(decision);
 }
 
-/* Return the proposal of a recovery, after a quorum of every partition has promised (rule 9). An
- * accepted proposal may have been chosen, so it must be repeated. Without one, only a unanimous
- * vote can have committed the attempt, and the client may know of that. It is ruled out if the
- * attempt is two-round, or if one of these voters has not said yes. */
+/* Return what a recovery must propose, once a quorum of every partition has promised (rule 9).
+ *
+ * If a voter has accepted a proposal, that may already be the outcome, so the one with the highest
+ * ballot is repeated. Otherwise the attempt can have committed only by a unanimous vote, and the
+ * client may have its reply. The recovery must therefore commit if it finds a quorum of yes in
+ * every partition. If it does not, or if the attempt is two-round, no such commit has happened, and
+ * it aborts. */
 static enum txn_verdict choose(const struct txn_decision *decision)
 {
     if (decision->recovery->accepted != TXN_UNDECIDED && !MUTANT(txn_accepted_ignored)) {
@@ -598,7 +648,8 @@ static enum txn_verdict choose(const struct txn_decision *decision)
                : TXN_ABORT;
 }
 
-/* Return a flag for each member that must be asked: the voters, and the possible successors. */
+/* Reset the state of the recovery for a new round, and return a flag for each member that must be
+ * asked. These are the voters, and the current replicas, any of which may be a successor. */
 static uint8_t *plan_round(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
@@ -628,9 +679,10 @@ static uint8_t *plan_round(struct txn_decision *decision)
     return is_asked;
 }
 
-/* Return how long `member` may take to answer before a recovery begins. A two-round attempt may be
- * large, and a recovery aborts it unless commit was proposed, so it gets more time. That time
- * grows with the parts that it would have to send again. */
+/* Return how long `member` may take to answer before it counts as unreachable. If that member is
+ * the coordinator, a recovery then begins. A recovery aborts a two-round attempt unless commit was
+ * proposed, and such an attempt may be large and costly to repeat. It therefore gets more time,
+ * which grows with the number of parts that have arrived. */
 static uint64_t answer_time_ns(const struct txn_decision *decision, uint16_t member)
 {
     enum { TWO_ROUND_TIMES = 4, PARTS_PER_TIME = 4, TIMES_MAX = 32 };
@@ -662,6 +714,7 @@ static bool reaches_quorums(const struct txn_decision *decision, uint16_t asker)
     return attempt_find_short_group(header, answers, 1) == NULL;
 }
 
+/* Begin a round of a recovery: send INQUIRE with a ballot above all that this decision has seen. */
 static void inquire(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
@@ -694,7 +747,9 @@ static void inquire(struct txn_decision *decision)
     evaluate(decision);
 }
 
-/* A recovery may abort an attempt that is merely slow, so a live coordinator is asked first. */
+/* Ask the coordinator whether it is still working on the attempt, because a recovery could abort an
+ * attempt that is merely slow. Begin a round of recovery instead if the coordinator is down, is
+ * this node or has not answered the previous question, or if a recovery has already begun. */
 static void ask_or_inquire(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
@@ -717,8 +772,9 @@ static void ask_or_inquire(struct txn_decision *decision)
     wake_in(decision, answer_time_ns(decision, coordinator));
 }
 
-/* Let a live proposer with a higher ballot finish. That takes as long as a round of this one may.
- * The random part keeps the proposers from beginning together. */
+/* Pause before the next round. If a live node has a higher ballot, the pause is long enough for
+ * that node to finish a round. A random time is always added, so that several nodes do not begin
+ * together. */
 static void back_off(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
@@ -836,8 +892,9 @@ static void on_wake(struct pending_request *pending)
     struct txn_decision *decision = pending->context;
 
     if (decision->phase == SPREADING) {
-        /* The coordinator limits the attempts that wait for a voter, but forgets them in a restart.
-         * Any node that has to resend an outcome therefore counts the attempt as well. */
+        /* A coordinator counts the attempts that wait for each voter (txn_decisions_are_piling_up),
+         * but loses the counts in a restart. Any node that has to send an outcome again therefore
+         * counts the attempt as well. */
         charge_awaited_voters(decision);
         send_outcome(decision, QUORUM_MEMBER_NONE);
     } else if (decision->known != TXN_UNDECIDED) {
@@ -961,10 +1018,14 @@ void txn_decision_cancel(struct txn_decision *decision)
 
 /* -- The other voters. */
 
-/* The voter has had no news while it asks the coordinator. If the answer is overdue, the
- * coordinator has stopped, or the answer is behind a part on a slow link. Either way the attempt
- * goes on within answer_time_ns, so the requests at its locks keep waiting. If the coordinator has
- * answered, it may have stopped since, and is asked again. */
+/* Handle a further report of the voter that the attempt stands still, while the decision is in
+ * ASKING.
+ *
+ * If the coordinator's answer is overdue, the coordinator has stopped, or the answer is queued
+ * behind a part on a slow link. In both cases the attempt moves on within answer_time_ns, through
+ * the answer or through a recovery, so the requests that wait for its locks are told to keep
+ * waiting. If the coordinator has answered some time ago, it may have stopped since, and is asked
+ * again. */
 static void on_stalled_while_asking(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
@@ -995,6 +1056,8 @@ bool txn_decisions_on_stalled(struct txn_decisions *decisions, const struct atte
     return true;
 }
 
+/* Answer a voter that asks this node, as the coordinator, about an attempt. Unless the answer has
+ * the outcome or says that this node is still working, the voter begins a recovery. */
 static void answer_asker(struct txn_decisions *decisions, uint16_t from,
                          const struct message *message)
 {
@@ -1013,8 +1076,10 @@ static void answer_asker(struct txn_decisions *decisions, uint16_t from,
     send_message(decisions->env, from, &response);
 }
 
-/* Another node has found the outcome. A coordinator takes it over, but a recovery on this node
- * ends: the sender goes on until the attempt is done, and if it fails, the voter asks again. */
+/* Handle a LEARN from another node that has found the outcome. If this node is the coordinator, it
+ * gives the outcome to its caller and announces it too. If this node was only recovering the
+ * attempt, it stops, because the sender goes on until the attempt is done. Should the sender fail,
+ * this node's voter asks for a new decision. */
 static void on_learn(struct txn_decisions *decisions, const struct message_txn_learn *learn)
 {
     struct txn_decision *decision = map_get(

@@ -1,9 +1,16 @@
 /* txn/commit/decision.h - finds the outcome of an attempt, and tells its voters.
  *
- * Rules 6 to 11, 13 and 14 of model/txn_model.py. INQUIRING and ACCEPTING are the phases of Paxos
- * (Lamport, The Part-Time Parliament, TOCS 1998), with the quorums of Howard, Malkhi and
- * Spiegelman, Flexible Paxos (OPODIS 2016). A decision goes on until the attempt is done, however
- * long that takes. decision.c has a drawing of the phases. */
+ * A *decision* is the work of one node on the outcome of one attempt. The coordinator has one for
+ * each of its attempts that write, and uses it for the second round and to announce the outcome.
+ * Another node creates one when its voter has waited too long, and then recovers the attempt. A
+ * decision needs no client, and goes on until the attempt is *done*: every voter that was asked has
+ * applied the outcome durably, so that all may forget it.
+ *
+ * model/txn_model.py specifies the second round (rule 8), recovery (rule 9), announcing and
+ * forgetting the outcome (rules 10 and 11), successors (rule 13) and voters that have lost their
+ * log (rule 14). The rounds are those of Paxos (Lamport, The Part-Time Parliament, TOCS 1998), with
+ * the quorums of Howard, Malkhi and Spiegelman, Flexible Paxos (OPODIS 2016). decision.c has a
+ * drawing of the phases. */
 #pragma once
 
 #include "base/map.h"
@@ -22,8 +29,9 @@ struct txn_decision_waiter {
 
 /* What this node's decisions share about one member. */
 struct txn_peer {
-    struct buf done; /* The ids that it has yet to be told are done. */
-    /* The memory that a voter needs for the attempts whose outcome the member has not confirmed. */
+    struct buf done; /* The ids of finished attempts for the next DONE message to the member. */
+    /* The bytes that one voter needs to remember the attempts whose outcome this member has not
+     * confirmed. See txn_decisions_are_piling_up. */
     uint64_t unconfirmed_size;
 };
 
@@ -47,19 +55,21 @@ void txn_decisions_release(struct txn_decisions *decisions);
 struct txn_decision *txn_decision_new(struct txn_decisions *decisions,
                                       const struct attempt_header *header, struct bytes encoded,
                                       struct txn_decision_waiter waiter);
-/* Offer the voter with this index as an issuer (rule 10). It has said yes to all parts. */
+/* Record that the voter with this index has said yes to all parts. After a commit it can therefore
+ * be chosen to issue the dots of the new versions (rule 10). */
 void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter);
 /* Tell the voters that the attempt is making progress, unless they have just been told or the
  * second round has begun. No waiter is called. */
 void txn_decision_report_progress(struct txn_decision *decision);
-/* Begin the second round, with ballot 0. The waiter may be called before this returns. */
+/* Begin the second round, with ballot 0, which belongs to the coordinator. The waiter may be called
+ * before this returns. */
 void txn_decision_propose(struct txn_decision *decision, enum txn_verdict proposal);
 /* Tell the voters an outcome that is certain without a further round. The waiter is not called, and
  * the decision must not be used afterwards. This node's own copies are normally updated at once. */
 void txn_decision_conclude(struct txn_decision *decision, enum txn_verdict outcome);
 /* Call `waiter` once the committed attempt `id` has been applied by this node, and by the live
- * voters whose yes has decided it. Return its decision, for txn_decision_detach. If there is
- * nothing to wait for, return NULL and do not call the waiter. */
+ * voters that were passed to txn_decision_add_issuer. Return its decision, for txn_decision_detach.
+ * If there is nothing to wait for, return NULL and do not call the waiter. */
 struct txn_decision *txn_decisions_await_applied(struct txn_decisions *decisions,
                                                  struct attempt_id id,
                                                  struct txn_decision_waiter waiter);
@@ -67,19 +77,28 @@ struct txn_decision *txn_decisions_await_applied(struct txn_decisions *decisions
 void txn_decision_detach(struct txn_decision *decision);
 /* Free the decision of an attempt that no voter has locked a key for, or ever will. */
 void txn_decision_cancel(struct txn_decision *decision);
-/* Soon tell `member`, which may be this node, to drop its entry of the attempt `id`. */
+/* Tell `member`, which may be this node, to drop its entry of the attempt `id`. The ids are
+ * collected for a short time, and sent in one DONE message. Nothing is sent to a member that is
+ * down. */
 void txn_decisions_note_done(struct txn_decisions *decisions, uint16_t member,
                              struct attempt_id id);
-/* Return true if `member` must not be asked to vote. The other voters keep their entries until it
- * confirms the outcomes, and these have reached this node's share of the memory for that. */
+/* Return true if `member` must not be asked to vote on further attempts that write.
+ *
+ * Suppose that the disk of n3 hangs while n3 still counts as live. Attempts commit without it, but
+ * the other voters must keep each entry until n3 confirms the outcome, and would run out of memory.
+ * Each coordinator may use a share of that memory, and stops asking n3 when its share is used
+ * up. */
 bool txn_decisions_are_piling_up(const struct txn_decisions *decisions, uint16_t member);
 
 /* -- The other voters. */
 
-/* The hook `on_stalled` of struct txn_voter_hooks. The work begins from a timer. */
+/* Handle the hook `on_stalled` of struct txn_voter_hooks: create a decision for an attempt that
+ * stands still, which begins its work after a short random pause. Return false if this node has one
+ * already. */
 bool txn_decisions_on_stalled(struct txn_decisions *decisions, const struct attempt_header *header,
                               struct bytes encoded, enum txn_verdict outcome);
-/* Take note of a MESSAGE_TXN_INQUIRE, MESSAGE_TXN_LEARN or MESSAGE_TXN_DONE, before the voter
- * does. Return false if the message has been answered, and is not for the voter. */
+/* Let this node's decisions see a MESSAGE_TXN_INQUIRE, MESSAGE_TXN_LEARN or MESSAGE_TXN_DONE before
+ * the voter does. Return false if the message has been answered and is not for the voter. That is
+ * so for an INQUIRE with ballot 0, which only asks whether the coordinator is still working. */
 bool txn_decisions_on_message(struct txn_decisions *decisions, uint16_t from,
                               const struct message *message);

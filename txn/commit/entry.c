@@ -7,10 +7,11 @@
 #include "quorum/vnode/layer.h"
 #include "txn/commit/receipts.h"
 
-/* The flags of a state. Each verdict takes two bits. */
+/* The `flags` byte of a state in the log. The accepted proposal and the outcome take two bits
+ * each. */
 enum { HAS_YES = 1, IS_APPLIED = 2, ACCEPTED_SHIFT = 2, OUTCOME_SHIFT = 4, VERDICT_MASK = 3 };
 
-/* A part or value that the log has before the state of its entry. */
+/* A part or value that a start has read from the log, and whose entry may not be restored yet. */
 struct early_part {
     struct list link;
     struct txn_log_slot slot;
@@ -182,7 +183,8 @@ static bool decode_items(struct env *env, const struct attempt_header *header,
 
     (void)reader_varint(&in);
     for (uint32_t i = 0; i < part->count; i++) {
-        /* The item is put in both arrays. The next one replaces it where it does not belong. */
+        /* Whether the item writes is not known before it is decoded, so it is put into the next
+         * free place of both arrays. Only one of them then advances. */
         struct attempt_item *it = &written[part->written_count];
         reads[i - part->written_count] = in.at;
         if (!attempt_item_decode(&in, it) || it->group >= header->groups_count ||
@@ -343,7 +345,7 @@ void entry_drop_parts(struct entries *entries, struct entry *entry)
     budget_shrink(&entry->claim, entry_size(&entry->decoded, entry->header));
 }
 
-/* -- Recovery. */
+/* -- Restoring the entries from the log after a restart. */
 
 static bool recover_state(struct entries *entries, struct attempt_id id, struct reader *in,
                           size_t size)
@@ -447,8 +449,8 @@ static bool restore_part(struct entries *entries, struct entry *entry, struct ea
     return true;
 }
 
-/* A value has no item if its part got no yes. Of several copies in the log, the first one counts.
- */
+/* Give a logged copy of a value back to its item. There is no such item if its part got no yes. If
+ * the log has several copies, the first one is used. */
 static void restore_value(struct entries *entries, struct entry *entry, struct early_part *early)
 {
     LIST_FOR (link, &entry->parts) {
@@ -460,8 +462,11 @@ static void restore_value(struct entries *entries, struct entry *entry, struct e
     }
 }
 
-/* A late message can create an entry for an attempt that is done, whose parts the log may still
- * hold. Such an entry has no yes, and must not lock and apply those parts again. */
+/* Give the parts or the values that were read from the log to their entries, and drop the others.
+ *
+ * The log may still hold the parts of an attempt that is done, and a late message may since have
+ * created a new entry for that attempt. Such an entry has no yes, and must not lock and apply those
+ * parts again. */
 static bool restore_slots(struct entries *entries, uint8_t kind)
 {
     bool is_valid = true;

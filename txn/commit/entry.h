@@ -1,14 +1,19 @@
 /* txn/commit/entry.h - what a voter knows of each attempt, in memory and in its log.
  *
- * An entry has three kinds of slots in the log. Integers are varints.
+ * An *entry* holds the header of an attempt, its parts with their items and locks, this voter's
+ * answers in Paxos, and the outcome. It is created by the first PREPARE, INQUIRE or ACCEPT. It is
+ * written to the log of votes once other nodes rely on it: when it says yes, promises a ballot or
+ * accepts a proposal. Its parts are dropped when the outcome has been applied. The rest stays until
+ * the attempt is done, so that a recovery can still find the outcome.
+ *
+ * An entry has three kinds of slots in the log (log.h). Integers are varints.
  *
  *     state   TXN_LOG_ENTRY | id | flags u8 | promised | accepted ballot | header
  *     part    TXN_LOG_PART | id | number | items
  *     value   TXN_LOG_VALUE | id | the index of an item | its payload (kept_value.h)
  *
- * Parts and values are dropped when the outcome has been applied. Only the files of the voter
- * (vote.c, apply.c and voter.c) change an entry. A snapshot reads entries and parts
- * (keyspace/snapshot/commits.h). */
+ * Only the files of the voter (vote.c, apply.c and voter.c) change an entry. A snapshot reads
+ * entries and parts (keyspace/snapshot/commits.h). */
 #pragma once
 
 #include "base/budget.h"
@@ -18,7 +23,8 @@
 
 struct vnode_layer;
 
-/* How far a written item is from being applied (rule 10). */
+/* What a written item needs before its version can be stored (rule 10, on applying; see
+ * apply.h). */
 enum item_state {
     ITEM_AWAITS_DOT,
     ITEM_HAS_DOT,
@@ -41,7 +47,9 @@ struct entry_item {
 
 enum part_vote { PART_OPEN, PART_YES, PART_NO };
 
-/* The items of one PREPARE. Their *positions* count the written ones first, and then the others. */
+/* The items of one PREPARE that belong to this voter. An item's *index* is the number that the
+ * coordinator has given it within the attempt. Its *position* is its place in this part, in which
+ * the written items come first. */
 struct entry_part {
     struct list link;
     struct txn_log_slot slot;
@@ -49,17 +57,17 @@ struct entry_part {
     uint32_t number;
     enum part_vote vote; /* The keys are locked if it is PART_YES. */
 
-    /* While the vote is open. */
+    /* These fields are used until the part has its vote. */
     uint64_t request;
     uint64_t sent_hlc;
     bool is_last, rechecks, ignores_fields; /* As in MESSAGE_TXN_PREPARE. */
     bool has_begun, has_prefetched;
     uint32_t checked;           /* The items before this position have been checked. */
-    const struct lock *earlier; /* The newest lock of the earlier parts. */
+    const struct lock *earlier; /* The newest lock of the earlier parts, which a no must keep. */
     uint64_t sequence;          /* The batch that makes the compared records durable. */
     uint64_t span;
 
-    uint32_t prefetched;  /* The loads for applying the items before this one have begun. */
+    uint32_t prefetched;  /* The records of the items before this one have been requested. */
     uint32_t finished;    /* The items before this one need no further work. */
     uint32_t ready_count; /* The items that can be applied now. */
     struct bytes encoded; /* Follows the struct. */
@@ -68,12 +76,12 @@ struct entry_part {
     struct entry_read *reads; /* The others, in the same allocation. */
 };
 
-/* The copy of a value that an item keeps. */
+/* The copy of a value whose TTL an item changes, made when the record lost it (kept_value.h). */
 struct entry_value {
     struct list link;
     struct txn_log_slot slot;
     struct attempt_id id;
-    uint32_t index;       /* Of the item. */
+    uint32_t index;       /* The index of the item. */
     struct bytes payload; /* Follows the struct. */
 };
 
@@ -85,11 +93,12 @@ struct entry {
     struct budget_claim claim;
     struct lock_holder holder;
     struct list parts, values;
-    uint32_t parts_count; /* All that have arrived. */
+    uint32_t parts_count; /* The number of parts that have arrived. */
     bool only_reads;
 
-    bool has_yes; /* The vote on the first part. */
+    bool has_yes; /* The first part got a yes. This is the vote that a recovery is told. */
     bool has_no;  /* No further part gets a yes. */
+    /* The state of Paxos: the highest ballot promised, and the proposal accepted last. */
     uint64_t promised;
     uint64_t accepted_ballot;
     enum txn_verdict accepted, outcome;
@@ -99,7 +108,7 @@ struct entry {
     uint64_t sequence;         /* The batch that makes the votes so far durable. */
     uint32_t unfinished_count; /* The items that are not ITEM_FINISHED. */
     bool is_waiting;           /* For a disk read or for locks. */
-    bool has_failed_read;      /* The disk read for which it has waited last. */
+    bool has_failed_read;      /* The last disk read for which the entry has waited has failed. */
     struct list runnable;      /* In the voter's queue, or in no list. */
     uint64_t ack_request;      /* The LEARN that is answered when the outcome is applied, or 0. */
     uint16_t ack_member;
@@ -119,10 +128,16 @@ struct entries {
     struct map by_id;
     struct list all;
     uint64_t size; /* The bytes of memory of all entries and their parts. */
-    /* The same entries. Those that only wait to be done are in `applied`, by their `news_ns`. */
+    /* Each entry is also in one of these lists. `applied` has entries that only wait for DONE, in
+     * the order of their `news_ns`, and `open` has the rest. */
     struct list open, applied;
-    struct list early_parts; /* Only during the recovery. */
-    /* By coordinator: a first PREPARE with a stamp up to this one gets a no (rule 5). */
+    /* Parts and values that a start has read from the log, and has not yet given to their
+     * entries. */
+    struct list early_parts;
+    /* By coordinator, its *floor*: the highest stamp among the ids of its attempts that have ended
+     * here since this process started. A delayed PREPARE must not lock keys for an attempt that the
+     * other voters have forgotten. If a PREPARE of an attempt that writes finds no entry, and its
+     * stamp is not above the floor, the voter therefore says no (rule 5, on late votes). */
     uint64_t *floors;
 };
 
@@ -176,6 +191,6 @@ void entry_drop_parts(struct entries *entries, struct entry *entry);
  * the slot is malformed, or has a state that no voter can reach. */
 MUST_CHECK bool entries_recover_slot(struct entries *entries, uint8_t kind, struct reader *in,
                                      size_t size);
-/* After the last slot, take the locks of the recovered entries. Return false if a part is
- * malformed. */
+/* After the last slot has been restored, lock the keys of the entries again. Return false if a part
+ * is malformed. */
 MUST_CHECK bool entries_end_recovery(struct entries *entries);

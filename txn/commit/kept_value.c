@@ -1,5 +1,4 @@
-/* txn/commit/kept_value.c - lets a transaction change the TTL of a separate value without a copy.
- */
+/* txn/commit/kept_value.c - lets a transaction change the TTL of a value without sending it. */
 #include "txn/commit/kept_value.h"
 
 #include "base/mutant.h"
@@ -20,8 +19,12 @@ static bool is_value_kept(const struct entries *entries, struct bytes key)
     return find_keeper(entries, key) != NULL;
 }
 
-/* Rule 2. Only the item itself changes the record without loading the payload. If the value is then
- * gone, a flush has outranked the item. */
+/* The record of `key` is changing from `stored` to `after`. If that removes a value that an item
+ * keeps, copy the value into the log (rule 2 in kept_value.h).
+ *
+ * Every other writer of such a key has loaded the payload first. If it is not loaded, the change is
+ * the item's own. If the value is gone after that, a flush has outranked the item, and no copy is
+ * needed. */
 static void on_value_change(struct entries *entries, struct bytes key, const struct object *stored,
                             const struct object *after)
 {
@@ -44,7 +47,9 @@ void kept_values_observe(struct entries *entries)
     store->on_value_change = on_value_change;
 }
 
-/* After a yes, the lock is the item's own, for which LOAD_TO_CHANGE would load the payload. */
+/* LOAD_TO_CHANGE loads the payload of a key whose value is kept, so that it can be copied. After a
+ * yes, the item that keeps the value is this one, which needs no copy. The metadata is then enough,
+ * unless the undo of a flush may have to copy the record. */
 enum load_need kept_value_need(const struct store *store, const struct entry_part *part,
                                const struct attempt_item *it)
 {
@@ -53,7 +58,8 @@ enum load_need kept_value_need(const struct store *store, const struct entry_par
     return part->vote == PART_YES && !is_copied ? LOAD_METADATA : LOAD_TO_CHANGE;
 }
 
-/* A range tombstone below the transaction hides the value in `loaded`. */
+/* `loaded` has the flushes applied, so a flush that ranks below the transaction would hide the
+ * value there. The value is therefore taken from the record as it is stored. */
 bool kept_value_take(struct store *store, struct attempt_item *it, const struct object *loaded)
 {
     const struct object stored = store_stored_object(store, it->key, loaded);

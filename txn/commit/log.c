@@ -1,4 +1,4 @@
-/* txn/commit/log.c - the durable state of a voter: its entries and receipts. */
+/* txn/commit/log.c - the log of votes, which holds the durable state of a voter. */
 #include "txn/commit/log.h"
 
 #include "base/time_units.h"
@@ -7,13 +7,14 @@
 
 enum {
     CHECK_MS = 100,
-    /* A slot that is still current at this age keeps all later segments from being deleted. It is
-     * written again once most of the log is garbage, so the copies cost no more than the garbage
-     * did. */
+    /* A current slot keeps its segment and all later ones from being deleted. If at least half of
+     * the log is garbage, the slot is written again at this age. That condition keeps the bytes
+     * that are copied below those that are freed. */
     REWRITE_AFTER_MS = 1000,
     /* Garbage may hold deleted values, so none of it stays longer than this. */
     GARBAGE_MAX_MS = 60000,
     REWRITE_SIZE_MAX = 4 * 1024 * 1024, /* In one batch. */
+    /* The buffer of the open segment is kept for the next one up to this size. */
     KEPT_SIZE = 1024 * 1024,
 };
 

@@ -1,15 +1,19 @@
-/* txn/commit/log.h - the durable state of a voter: its entries and receipts.
+/* txn/commit/log.h - the log of votes, which holds the durable state of a voter.
  *
- * The owner keeps all its state in memory, and writes each piece, a *slot*, to the log whenever it
- * changes. All slots of one group commit share one record of the meta family, a *segment*:
+ * The voter keeps its entries and receipts in memory, and reads the log only at a start. Each piece
+ * of that state is a *slot*, which has nothing to do with the hash slots of keys. A slot is written
+ * to the log again whenever it changes, and its earlier contents are then garbage. All slots that
+ * are written in one batch of the store share one record of the meta family, a *segment*:
  *
  *     "t" | number u64   ->   (size varint | bytes) ...
  *
- * Segments are deleted in order, once none of their slots is current. A slot that stays for long is
- * written again, so that it does not hold up the later segments (Rosenblum and Ousterhout, The
- * Design and Implementation of a Log-Structured File System, TOCS 1992). A start therefore reads
- * every current slot. It may read slots that were replaced or dropped too, but then also all that
- * was written after them. */
+ * Segments are deleted oldest first, once they hold only garbage. A slot that stays current for
+ * long would hold up all later segments, so it is copied to the end of the log (Rosenblum and
+ * Ousterhout, The Design and Implementation of a Log-Structured File System, TOCS 1992).
+ *
+ * A start therefore finds every current slot. It may find garbage too, but then also everything
+ * that was written after it. For example, if it finds the yes of an entry that was later logged as
+ * applied, it also finds that later state, and does not lock the keys again. */
 #pragma once
 
 #include "base/bytes.h"
@@ -21,10 +25,11 @@ struct txn_log_segment;
 
 enum { TXN_LOG_NAME_SIZE = 9 };
 
-/* The owner embeds the slot, zeroes it and sets `write`. */
+/* One piece of state in the log. An entry or a receipt embeds the slot, zeroes it and sets
+ * `write`. */
 struct txn_log_slot {
-    /* Append the beginning of the present contents, and return the rest, which may be large. The
-     * function must not call the log. */
+    /* Encode the slot's present contents: append their first bytes to `out`, and return the rest,
+     * which may be large and is thus copied only once. The function must not call the log. */
     struct bytes (*write)(const struct txn_log_slot *slot, struct buf *out);
     struct txn_log_segment *segment; /* NULL if the slot is not in the log. */
     struct list link;
@@ -59,13 +64,14 @@ void txn_log_on_batch_end(struct txn_log *log);
 uint64_t txn_log_segment_of(const struct txn_log_slot *slot);
 /* Return the name of a segment's record, which is written to `name`. */
 struct bytes txn_log_name(uint64_t number, uint8_t name[TXN_LOG_NAME_SIZE]);
-/* Return true for such a name. No key of the data family is one, because it names no slot. */
+/* Return true for the name of a segment. No key of the data family looks like one, because such a
+ * key begins with a hash slot, and no hash slot is as high as a number that begins with "t". */
 bool txn_log_is_name(struct bytes name);
 
 /* Begin to recover the segment `number`, whose record has `size` bytes. Return false if the
  * previous segment is missing. */
 MUST_CHECK bool txn_log_recover_segment(struct txn_log *log, uint64_t number, size_t size);
-/* Record that the contents of `slot` are `size` bytes of that segment. */
+/* Record that `slot` was restored from `size` bytes of the segment that is being recovered. */
 void txn_log_recover_slot(struct txn_log *log, struct txn_log_slot *slot, size_t size);
 /* Let `to`, which is not in the log, take the place of `from`. */
 void txn_log_move(struct txn_log_slot *to, struct txn_log_slot *from);

@@ -12,9 +12,12 @@
 #include "quorum/vnode/vnodes.h"
 #include "txn/commit/protocol.h"
 
-/* The protocol's two tables give the position of a member or partition in the header that is being
- * built. They are never cleared, because a position is checked against the header (Briggs and
- * Torczon, An Efficient Representation for Sparse Sets, LOPLAS 1993). */
+/* Return the index of `member` among the voters of `header`, after adding it if it is new.
+ *
+ * `voter_positions` finds the index without a search, and `group_positions` does the same for
+ * partitions. The tables are never cleared between attempts. A left-over index does no harm,
+ * because it is used only if the header has that member or partition there (Briggs and Torczon, An
+ * Efficient Representation for Sparse Sets, LOPLAS 1993). */
 static uint16_t voter_of(struct txn_protocol *protocol, struct attempt_header *header,
                          uint16_t member)
 {
@@ -57,7 +60,9 @@ static uint16_t group_of(struct txn_protocol *protocol, struct attempt_header *h
     return *index;
 }
 
-/* A replica below disk-reserve stores values only if there is no quorum without it. */
+/* Return true if `member` has the disk space to be asked for its vote. A replica with less free
+ * space than disk-reserve is asked to store values only if some partition has no quorum without
+ * such replicas. */
 static bool has_space(const struct txn_protocol *protocol, const struct attempt_header *header,
                       uint16_t member, bool has_values)
 {
@@ -138,9 +143,12 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, struct txn_accesses 
     return OUTCOME_DONE;
 }
 
-/* Return the rank of a new version: directly above the one that was read, or at the horizon if that
- * is old (rule 3). With a fresh rank, the transaction would hide a SET in flight that it has not
- * read, and that SET would be acknowledged and lost. */
+/* Return the rank of a new version (rule 3). It is directly above the version that was read, or at
+ * the horizon if that version is older. Only a blind write takes its rank from the clock.
+ *
+ * Suppose that SET k 0 is in flight while INCR reads 10 and writes 11. With a rank from the clock,
+ * 11 could outrank the SET, which would be acknowledged and lost. Directly above 10, it ranks below
+ * the SET, and k ends as 0. */
 static struct rank rank_of_write(struct env *env, const struct txn_access *access)
 {
     struct rank rank = access->blind || MUTANT(txn_fresh_rank)
@@ -149,7 +157,8 @@ static struct rank rank_of_write(struct env *env, const struct txn_access *acces
 
     rank.revision++;
     if (!access->blind && !MUTANT(txn_fresh_rank)) {
-        /* A faulty replica can report the highest revision. The voters refuse the revision 0. */
+        /* If a faulty replica has reported the highest possible revision, the increment wraps to 0.
+         * The voters refuse such a version. */
         ASSERT(rank_compare(rank, access->read.rank) > 0 || rank.revision == 0);
     }
     return rank;
@@ -170,8 +179,8 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
         item.read_dot = read->dot;
         item.expiry_ms = read->live ? read->expiry_ms : 0;
         item.stale_ms = access->stale_ms;
-        /* A value that expires changes without a write. Only an exclusive lock makes readers wait,
-         * who could otherwise see the expiry before this attempt takes effect. */
+        /* A value with a TTL changes without a write, so a reader could see it expire before this
+         * attempt takes effect. The lock is therefore exclusive, which makes readers wait. */
         item.is_exclusive =
             (has_lead || item.expiry_ms != 0 || item.stale_ms != 0) && !MUTANT(txn_ttl_lock_shared);
     }
@@ -195,10 +204,14 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
     return item;
 }
 
-/* The voters check each key at another time. A live, committed value that passes has held since
- * before the round, so all such values held when it began. That is not so for an absent key, which
- * may have existed in between, or for a plain version, which may have reached its quorum only
- * during the round. The same goes for the expiry of a field (model/field_expiry_model.py). */
+/* The voters check the keys one after another, so each check is about a different moment. A value
+ * that a transaction wrote had committed before it was read. If it passes its check, it was current
+ * from then on, so all such values were current when the round began.
+ *
+ * That reasoning fails for an absent key, which may have been created and deleted in between. It
+ * also fails for the version of a plain write, which may have reached its quorum only during the
+ * round, for siblings and counters, and for a hash with expired fields
+ * (model/field_expiry_model.py). */
 bool txn_plan_needs_recheck(struct txn_accesses accesses)
 {
     uint32_t reads_count = 0;
@@ -219,7 +232,8 @@ bool txn_plan_needs_recheck(struct txn_accesses accesses)
 /* -- Large attempts. */
 
 enum {
-    WINDOW_QUEUE_DIVISOR = 64, /* Of the queue of a link. */
+    WINDOW_QUEUE_DIVISOR = 64, /* The window is this fraction of the limit on a link's queue. */
+    /* While small requests are running, the window shrinks by up to this factor. */
     WINDOW_YIELD_DIVISOR = 8,
     WINDOW_YIELD_US = 5000, /* The round trip that the shrunken window is meant for. */
     WINDOW_COST_MIN = 128 * 1024,
@@ -229,8 +243,8 @@ enum {
 
 enum stage { STAGE_GUARD, STAGE_DIRECT, STAGE_PAGE, STAGE_REST, STAGES };
 
-/* Pages come before other keys. Nobody else uses them, and their head is then not locked while they
- * are being sent. */
+/* Return the stage in which an access is sent. The pages of a collection come before ordinary keys,
+ * so that its head, which other requests wait for, is locked only near the end. */
 static enum stage stage_of(const struct txn_access *access)
 {
     if (access->role != TXN_ROLE_ORDINARY) {
@@ -284,10 +298,11 @@ static uint64_t longest_round_trip_us(const struct env *env)
     return longest_us;
 }
 
-/* A small request waits behind the window in the links and in the storage batch, so the window
- * shrinks while any member has such requests. It shrinks less if round trips are long: the commit
- * would then crawl, and the wait is a small part of a request. All bulk commits of this node share
- * it. */
+/* A small request has to wait behind whatever the large commits have in flight, both in the links
+ * and in the store's batch. The window therefore shrinks while any member has such requests. It
+ * shrinks less if round trips are long, because a small window would then make the commit very
+ * slow, while the wait is only a small part of a request's time. The large commits of this node get
+ * equal shares. */
 uint64_t txn_plan_window(const struct txn_protocol *protocol)
 {
     struct env *env = protocol->env;

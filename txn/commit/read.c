@@ -1,4 +1,8 @@
-/* txn/commit/read.c - reads a record for a transaction, at a replica that may be remote. */
+/* txn/commit/read.c - reads a record for a transaction, at a replica that may be remote.
+ *
+ * A read has two sides, which may be on the same node. The node of the transaction has a struct
+ * read, and sends TXN_READ to one replica after another until one serves it. That replica has a
+ * struct service while it waits for a quorum, a lock or its disk, and answers with TXN_RECORD. */
 #include "txn/commit/read.h"
 
 #include "base/hash.h"
@@ -18,8 +22,9 @@
 #include "txn/commit/protocol.h"
 
 enum {
-    RETRY_MS = 20,       /* The pause after all replicas have refused a read. */
-    SERVICES_MIN = 4096, /* So many reads are served at a time, however few requests are. */
+    RETRY_MS = 20, /* The pause after all replicas have refused a read. */
+    /* A replica may serve this many reads at once, however low `requests_max` is. */
+    SERVICES_MIN = 4096,
 };
 
 /* A read of this node. Its key follows the struct. */
@@ -172,8 +177,9 @@ static struct txn_record record_of(struct txn_protocol *protocol, struct bytes k
     return record;
 }
 
-/* Return the filter of the locks whose outcome is being applied. A read waits for them, or the
- * caller would get what a commit is about to replace, and conflict. */
+/* Return a filter for the write locks on `key` of attempts whose outcome is known and is being
+ * applied. A read waits for these locks. It would otherwise return a version that is about to be
+ * replaced, and its transaction would be sure to conflict. */
 static struct lock_filter decided_locks(struct bytes key)
 {
     return (struct lock_filter){.key = key, .modes = LOCK_WRITE, .only_decided = true};
@@ -342,8 +348,8 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
                     .vnodes = protocol->vnodes,
                     .plan = {.partition = partition_of_key(env, key),
                              .order = FORWARD_SELF_OR_FIRST,
-                             /* The copies of a fuller replica fall behind, and a quorum read
-                              * cannot repair them. */
+                             /* A replica that is short of disk space is avoided. Its copies fall
+                              * behind, and a quorum read cannot repair them. */
                              .fullest = DISK_SPACE_OK,
                              .takes_any = true,
                              .repeatable = true,

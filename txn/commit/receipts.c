@@ -66,7 +66,8 @@ static struct bytes write_receipt(const struct txn_log_slot *slot, struct buf *o
 }
 
 /* Return the receipt of a job, after adding it if there is none. The job has committed, so its
- * receipt cannot be refused. The claim on the budget only makes later attempts fail sooner. */
+ * receipt is kept even if memory is short. Its memory is still counted, so that later attempts are
+ * refused sooner. */
 static struct receipt *insert(struct txn_receipts *receipts, struct bytes key, uint64_t end,
                               struct bytes reply)
 {
@@ -140,8 +141,9 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
-/* Return false if the receipts have reached their limit, as when one slow job keeps all later
- * receipts of its origin. A repeated job whose receipt is empty may exceed the limit. */
+/* Return false if the receipts have reached their limit. That can happen when one slow job holds
+ * back the floor of its origin, so that all later receipts are kept. A job with an empty receipt,
+ * such as a repeated one that has written nothing, is admitted even then. */
 static bool has_room(const struct txn_receipts *receipts, const struct attempt_item *job)
 {
     const struct budget *budget = receipts->env->options.budget;
@@ -161,7 +163,8 @@ bool txn_receipts_admit(struct txn_receipts *receipts, const struct attempt_item
     const struct receipt *receipt = map_get(&receipts->by_key, id_of(job->key));
     *reply = NULL;
     if (receipt != NULL && !MUTANT(txn_no_receipt)) {
-        ASSERT(receipt->slot.segment != NULL); /* After a restart the job could commit again. */
+        /* Were it not logged, the job could commit again after a restart. */
+        ASSERT(receipt->slot.segment != NULL);
         *reply = &receipt->reply;
         return false;
     }
@@ -217,8 +220,9 @@ bool txn_receipts_take(struct txn_receipts *receipts, struct reader *in, size_t 
     return true;
 }
 
-/* This node has started, or has copied the partition. Receipts may have been dropped by a floor
- * that it does not know, so it must refuse the jobs that were sent before now. */
+/* This node has started, or has copied the partition. Floors are kept only in memory, so it does
+ * not know which receipts have been dropped. It must therefore refuse the jobs that were sent
+ * before now. */
 static void on_rebuilt(void *context, uint16_t partition)
 {
     struct txn_receipts *receipts = context;

@@ -1,10 +1,20 @@
 /* txn/commit/receipts.h - the replies of the forwarded jobs that have committed.
  *
- * Rule 17 of model/txn_model.py. The node at which a job began runs it again if its peer is lost.
- * A voter of the job's home partition therefore keeps the reply for as long as that node may ask,
- * and afterwards refuses the job for good (Lee et al., Implementing Linearizability at Large Scale
- * and Low Latency, SOSP 2015). A job is named by a key (key_of_job), which is locked like any
- * other. */
+ * Suppose that n4 forwards an INCR to n1, and that n1 commits it and dies before it answers. n4,
+ * the job's origin, cannot know that, and sends the job to n2. The key must not be incremented
+ * twice.
+ *
+ * Each forwarded job that may write therefore has a key of its own (key_of_job), which its attempt
+ * locks like any other. The partition of that key is the job's *home*. After a commit, the voters
+ * of the home partition keep the job's reply as a *receipt*. They say no to the attempt of n2 and
+ * send it the receipt, from which n4 gets its reply.
+ *
+ * A receipt is dropped when the origin no longer waits for the job. A voter knows that from the
+ * job's end time, or from the origin's *floor*: every job tells the voters the stamp below which
+ * its origin waits for no job. A job that is past its end or below the floor is refused for good.
+ *
+ * model/txn_model.py specifies receipts (rule 17). The design is that of Lee et al., Implementing
+ * Linearizability at Large Scale and Low Latency, SOSP 2015. */
 #pragma once
 
 #include "base/map.h"
@@ -20,10 +30,12 @@ struct txn_receipts {
     struct env *env;
     struct txn_log *log;
     struct map by_key;
-    struct map origins;  /* By member. */
-    uint64_t *since_hlc; /* By partition: a job that was sent earlier may have been forgotten. */
+    struct map origins; /* By member. */
+    /* By partition: the hybrid clock when this node started or copied it. A job that was sent
+     * earlier may have lost its receipt, and is refused. */
+    uint64_t *since_hlc;
     uint64_t count;
-    uint64_t size; /* Of their claims. */
+    uint64_t size; /* The bytes of memory that the receipts have claimed. */
     struct timer timer;
 };
 
@@ -36,9 +48,9 @@ void txn_receipts_clear(struct txn_receipts *receipts);
 /* Record that the node begins to serve. The floors that an earlier process knew are lost. */
 void txn_receipts_serve(struct txn_receipts *receipts);
 
-/* Learn the floor of the job's origin, and return true if the job may still commit. Otherwise set
- * `*reply` to its receipt, which is borrowed until the next call, or to NULL if the job is too old
- * or there is no room for its receipt. */
+/* Check a job for a vote, and record the floor of its origin. Return true if the job may still
+ * commit. Otherwise set `*reply` to its receipt, which is borrowed until the next call, or to NULL
+ * if the job is too old or there is no room for its receipt. */
 bool txn_receipts_admit(struct txn_receipts *receipts, const struct attempt_item *job,
                         const struct bytes **reply);
 /* Keep and log a copy of the reply of a job that has committed. */

@@ -85,7 +85,8 @@ struct txn_record txn_record_at(struct env *env, struct bytes key, const struct 
     }
     struct txn_record record = txn_record_of(key, object, MIN(wall_ms, wall_clock_ms(env)), arena);
     if (record.live) {
-        /* With the expiry time, a coordinator whose clock has jumped would drop the token. */
+        /* The expiry time is hidden, or a coordinator whose clock has jumped ahead would take the
+         * token for expired. */
         record.expiry_ms = 0;
     }
     return record;
@@ -102,6 +103,8 @@ bool txn_record_same(const struct txn_record *a, const struct txn_record *b)
     return a->live == b->live && (!a->live || txn_stamp_equal(&a->stamp, &b->stamp));
 }
 
+/* Return true unless the tombstone of `record` was certainly collected before the absent key was
+ * read with `stamp`. Such a stamp has the time of that read in `others`. */
 static bool is_collected_since(const struct txn_record *record, const struct txn_stamp *stamp)
 {
     ASSERT((stamp->others & ABSENT) != 0);

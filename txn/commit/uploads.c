@@ -1,3 +1,4 @@
+/* txn/commit/uploads.c - the uploads of a transaction, which outlast an attempt that conflicts. */
 #include "txn/commit/uploads.h"
 
 #include "base/hash.h"

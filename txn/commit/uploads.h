@@ -1,13 +1,18 @@
 /* txn/commit/uploads.h - the uploads of a transaction, which outlast an attempt that conflicts.
  *
- * On a slow link, an upload takes so long that another writer is likely to spoil the attempt. The
- * next attempt usually writes the same values. It finds them at the replicas, and is as short as
- * that of a small transaction. A value is recognized by the index of its access and its SHA-256. */
+ * On a slow link, a PREPARE with a large value would hold up all other messages. The coordinator
+ * therefore first sends the value to the replicas as an *upload* (quorum/env/upload.h), and the
+ * PREPARE only names it.
+ *
+ * An upload can take so long that another client writes one of the keys meanwhile, and the attempt
+ * fails with a conflict. The next attempt usually writes the same values, so the uploads are kept
+ * for it. It finds the values at the replicas, and is as short as that of a small transaction. A
+ * value is recognized by the index of its access and its SHA-256. */
 #pragma once
 
 #include "quorum/env/upload.h"
 
-/* All zero is an empty set. */
+/* A struct that is all zero is an empty set. */
 struct txn_uploads {
     struct txn_upload **by_access; /* An element is NULL if its value travels in its part. */
     size_t count;

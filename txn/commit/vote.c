@@ -1,7 +1,20 @@
 /* txn/commit/vote.c - checks the parts of an attempt, locks their keys, and votes.
  *
- * Each key is locked as soon as it has been checked, so a record that leaves the cache while the
- * next one is read need not be checked again. A no releases the locks of its part. */
+ * vote_on gives the vote on one part, in three steps:
+ *
+ * 1. check_attempt checks what does not depend on a key: that the PREPARE is recent, that it names
+ *    the current replicas and their disks, and that this node can store the result.
+ * 2. check_items goes through the keys. No other attempt may hold a conflicting lock, the record
+ *    must show what was read, and a new version must outrank it.
+ * 3. say_yes logs the part, and answers once the log is synced. say_no answers at once, and
+ *    releases the locks of the part.
+ *
+ * The second step can be interrupted, to read a record from the disk, to wait for a lock that is
+ * about to be released, or to let other events pass. Each key is locked as soon as it has been
+ * checked, so it need not be checked again after such a wait.
+ *
+ * An attempt that only reads logs nothing and takes no locks. If a second check is to follow, the
+ * voter *watches* its keys. A watch delays nobody, and only records whether the key has changed. */
 #include "txn/commit/vote.h"
 
 #include "base/hash.h"
@@ -26,10 +39,10 @@ struct check {
     struct entry *entry;
     struct entry_part *part;
     struct attempt_header header;
-    struct message_txn_vote no; /* Its outcome is OUTCOME_DONE until there is a reason. */
+    struct message_txn_vote no; /* Its `reason` is OUTCOME_DONE until a check fails. */
     uint32_t *stale;
     struct message_refused_job *refused;
-    uint64_t receipts_size; /* Of those in `refused`. */
+    uint64_t receipts_size; /* The bytes of the receipts in `refused`. */
     bool meets_slow_commit; /* A rival has held its lock for a while, and is making progress. */
 };
 
@@ -49,11 +62,13 @@ static void send_no(struct txn_voter *voter, uint16_t to, uint64_t request,
                  0 /* sequence */);
 }
 
-/* -- Rule 4a and 4b: the attempt as a whole. */
+/* -- The attempt as a whole: its epochs (rule 4a) and its age (rule 4b). */
 
-/* Return false if a voter has lost its disk, or was replaced, since the attempt began. That member
- * may have said yes, and then been rebuilt from this node without the attempt. A yes from here
- * could complete a quorum of which only one voter has the locks. */
+/* Return false if this node and the header disagree on the store epoch or the identity of a voter,
+ * as when that voter has lost its disk or was replaced since the attempt began.
+ *
+ * Suppose that n2 says yes, loses its disk, and is rebuilt from n3 before the PREPARE reaches n3. A
+ * yes of n3 would complete a quorum in which only n3 has the locks. */
 static bool names_current_stores(const struct env *env, const struct attempt_header *header)
 {
     for (unsigned i = 0; i < header->voters_count; i++) {
@@ -128,9 +143,10 @@ static enum outcome check_attempt(const struct check *check)
     return check_groups(check);
 }
 
-/* -- Rules 4d and 4e: one record. */
+/* -- One record: it holds what was read (rule 4d), and the new version outranks it (rule 4e). */
 
-/* Return true if a quorum has durably applied `dot`, as far as the reports show. */
+/* Return true if a quorum has applied `dot`, counting this node and the replicas whose anti-entropy
+ * reports include it. */
 static bool is_on_quorum(const struct check *check, uint16_t partition, struct dot dot)
 {
     const struct env *env = check->voter->env;
@@ -147,10 +163,14 @@ static bool is_on_quorum(const struct check *check, uint16_t partition, struct d
     return tally_is_met(tally_of_r_and_w(list, &env->replica_sets[partition]), holders);
 }
 
-/* Return true if this replica can confirm an absence that the attempt only reads. A plain delete
- * may be on one replica alone, and other readers then still find the value. So this replica must
- * have the plain version that was read, and a different one that it holds must be on a quorum. A
- * committed delete needs no such proof. */
+/* Return true if this replica can confirm that a key is absent, for an attempt that does not write
+ * that key.
+ *
+ * A plain write can make a key absent, as a flush does, or a SET whose value has expired. Such a
+ * write may have reached only one replica, while other readers still find the old value on the
+ * rest. So if the attempt has read a plain version, this replica must have applied it too. And if
+ * this replica holds a different plain version, that one must be on a quorum. A delete by a
+ * transaction needs no such proof, because it had committed before it was stored. */
 static bool confirms_absence(const struct check *check, const struct attempt_item *it,
                              const struct object *object)
 {
@@ -183,6 +203,9 @@ static bool has_later_delete(const struct check *check, const struct attempt_ite
            !MUTANT(txn_watch_ignored);
 }
 
+/* Return true if the record still is what the coordinator read. A value that was live must not have
+ * expired by this node's clock. An absence is judged at the attempt's time instead, so that a voter
+ * whose clock is behind does not find an expired value live. */
 static bool shows_what_was_read(const struct check *check, const struct attempt_item *it,
                                 const struct object *object)
 {
@@ -211,9 +234,9 @@ static bool names_dot(struct bytes dots, struct dot dot)
     return false;
 }
 
-/* Return true if the new version would replace all that the record holds. Otherwise the commit
- * would succeed and stay hidden. Causal versions do not yield to rank, so the item must name
- * them. */
+/* Return true if the new version would replace everything that the record holds. Otherwise the
+ * commit would succeed, but readers would not see it. A sibling is not replaced by a higher rank,
+ * so the item must name the dot of each. */
 static bool supersedes(const struct attempt_item *it, const struct object *object)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
@@ -256,7 +279,9 @@ static void note_rival(struct check *check, const struct attempt_item *it,
     }
 }
 
-/* The vote names as many jobs as fit a small message, so that one round ends all their repeats. */
+/* Check that a forwarded job may still commit (receipts.h). If not, the no names the job and
+ * carries its receipt, if it has one. An attempt can hold several jobs, and the vote names as many
+ * as fit a small message, so that the coordinator learns of them in one round. */
 static void check_job(struct check *check, const struct attempt_item *it)
 {
     struct arena *step = &check->voter->env->step;
@@ -290,8 +315,10 @@ static void check_record(struct check *check, const struct attempt_item *it,
                (it->writes && !supersedes(it, object)) ||
                (it->version.payload_absent && attempt_item_find_value(it, object) == NULL)) {
         note_stale(check, it);
-        /* The quorum that has read the key did not include this replica, but that of another key
-         * may need its vote. Every attempt would then fail until anti-entropy has run. */
+        /* The key was read through a quorum, and this replica is still behind, so that read has
+         * missed it. A voter gives one vote for all its keys, and another key may need this vote.
+         * Unless the replica repairs the key itself, every attempt would then fail until
+         * anti-entropy has run. */
         if (it->latest_hlc != 0 && rank_compare(it->read_rank, rank_to_exceed(object)) > 0) {
             check->voter->hooks.on_outdated(check->voter->hooks.context, it->key);
         }
@@ -315,8 +342,12 @@ static void prefetch(struct check *check)
     }
 }
 
-/* Return false if the item has to wait. After the first objection nothing waits, and the other
- * items are only checked so that the next attempt reads all that are stale. */
+/* Check one item, and record any objection in `check`. Return false if the item has to wait, for
+ * its record or for the lock of an attempt whose outcome is already being applied. The lock of an
+ * undecided attempt is an objection, so no deadlock can form.
+ *
+ * After the first objection the vote will be no, and nothing waits any more. The other items are
+ * still checked, so that the next attempt knows of as many stale keys as possible. */
 static bool check_item(struct check *check, const struct attempt_item *it)
 {
     struct txn_voter *voter = check->voter;
@@ -338,8 +369,8 @@ static bool check_item(struct check *check, const struct attempt_item *it)
     } else if (store_peek_for(&voter->layer->store, it->key, LOAD_METADATA, &object, &sequence)) {
         check_record(check, it, &object, sequence);
     } else if (may_wait) {
-        /* This record is requested last, so the others have usually arrived when the check goes on.
-         * The check would otherwise stop again at each of them. */
+        /* The reads of the following records are started before this one, so that they have usually
+         * arrived when the check goes on. It would otherwise stop again at each. */
         prefetch(check);
         if (voter_load(voter, check->entry, it->key, LOAD_METADATA, &object, &sequence) ==
             VOTER_LOAD_WAITING) {
@@ -357,8 +388,11 @@ static void note_expiry(struct entry *entry, int64_t expiry_ms)
     }
 }
 
-/* Return false if the part has to wait. A turn ends at a fixed position and not after a count,
- * because a record that the store has in memory arrives without any other event in between. */
+/* Check and lock the remaining items of the part, and return false if it has to wait.
+ *
+ * Other events are let in at every multiple of VOTER_ITEMS_PER_TURN. Counting from the start of
+ * this call would not do: a wait for a record that the store has in memory ends before any other
+ * event is handled, and would begin the count again. */
 static bool check_items(struct check *check)
 {
     struct entry_part *part = check->part;
@@ -368,7 +402,8 @@ static bool check_items(struct check *check)
         struct attempt_item scratch;
         const struct attempt_item *it = entry_part_item(part, part->checked, &scratch);
         if (!counts_in_group(check, &check->header.groups[it->group])) {
-            note_objection(check, OUTCOME_NO_QUORUM); /* That has changed during a wait. */
+            /* The epoch has changed, or a rebuild has begun, while the part waited. */
+            note_objection(check, OUTCOME_NO_QUORUM);
             return true;
         }
         if (!check_item(check, it)) {
@@ -394,9 +429,9 @@ static bool check_items(struct check *check)
     return true;
 }
 
-/* Check the watched keys of an attempt that only reads (rule 16), including those of this part.
- * Each key has been checked at another time. All held at one instant only if none has changed, been
- * locked or expired since. */
+/* Make the second check of a read-only attempt (rule 16), on all keys that it watches, including
+ * those of this part. Each key had its first check at a different moment. If none has since been
+ * changed, been locked exclusively or expired, all the values are current at this instant. */
 static void recheck(struct check *check)
 {
     const struct entry *entry = check->entry;
@@ -448,10 +483,10 @@ static void say_no(struct txn_voter *voter, struct entry *entry, struct entry_pa
     send_no(voter, entry->id.coordinator, part->request, no);
 }
 
-/* Return a yes that names the last publications of the written keys. Without them, subscribers
- * could get this attempt's messages before those of earlier writes (rule 2 of
- * model/message_order_model.py). Neighbouring keys usually name the same one, which is listed
- * once. */
+/* Return a yes that names, for each key that the part writes, the publication of the last
+ * transaction that wrote it. Subscribers could otherwise get this attempt's messages before those
+ * of the earlier writes. model/message_order_model.py specifies what a yes names (rule 2 there).
+ * Neighbouring keys usually have the same publication, which is then listed once. */
 static struct message_txn_vote name_publications(struct txn_voter *voter,
                                                  const struct entry_part *part)
 {
@@ -484,8 +519,9 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     if (!entry->only_reads && part->count > 0) {
         txn_log_put(&voter->entries.log, &part->slot);
     }
-    /* The yes waits for the sync. After a crash this node would otherwise have lost the locks and
-     * versions of an attempt that has committed, or the records that it has compared. */
+    /* The yes is sent only after the sync. Otherwise a crash could make this node lose the locks
+     * and values of an attempt that has committed. An attempt that only reads logs nothing, and
+     * waits only until the records that were compared are durable. */
     entry->sequence = MAX(entry->sequence, entry->only_reads || MUTANT(txn_yes_unsynced)
                                                ? part->sequence
                                                : group_commit_newest(commit));
@@ -504,7 +540,8 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     }
 }
 
-/* Give the coordinator more time for the latest part, whose votes it is waiting for. */
+/* Send the coordinator a report of progress, which gives it more time to wait for the votes on the
+ * latest part. */
 static void tell_coordinator(struct txn_voter *voter, struct entry *entry, enum transit_cause cause)
 {
     const struct entry_part *latest = CONTAINER_OF(entry->parts.prev, struct entry_part, link);
@@ -527,10 +564,11 @@ static void note_checked(struct txn_voter *voter, struct entry *entry)
     }
 }
 
-/* Return false if the part has to wait. An answer to this node may free the entry.
+/* Vote on a part, or return false if it has to wait. If this node is the coordinator, the vote is
+ * handled before this function returns, and that may free the entry.
  *
  * The attempt as a whole is checked before the first item, and again before the vote if the part
- * has waited. That check walks all partitions, so it is not repeated after each loaded key. */
+ * has waited. That check visits all partitions, so it is not repeated after each wait. */
 static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
 {
     struct check check = {.voter = voter, .entry = entry, .part = part, .header = entry->decoded};
@@ -560,7 +598,9 @@ static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_p
     check.no.refused = check.refused;
     entry->news_ns = voter->env->now.ns;
     locks_note_progress(&voter->layer->locks, &entry->holder);
-    /* The next attempt does not wait for a shared lock, and may get the same answer many times. */
+    /* The no is due to the lock of a slow commit. If that lock is shared, the read of the next
+     * attempt does not wait for it, and many attempts may fail in the same way. The report keeps
+     * the transaction from timing out while the other commit makes progress. */
     if (check.meets_slow_commit) {
         tell_coordinator(voter, entry, TRANSIT_LOCK);
     }
@@ -595,8 +635,8 @@ void vote_continue(struct txn_voter *voter, struct entry *entry)
     }
 }
 
-/* The votes are closed when the second round or a recovery has begun, or the attempt has ended.
- * Nobody waits for the open votes then, so no answer is sent. */
+/* This is called when the second round or a recovery has begun, or the attempt has ended. Nobody
+ * waits for the missing votes then, which is why no answer is sent. */
 void vote_close(struct txn_voter *voter, struct entry *entry)
 {
     entry->has_no = true;
@@ -605,7 +645,7 @@ void vote_close(struct txn_voter *voter, struct entry *entry)
         if (part->has_begun) {
             locks_drop(&voter->layer->locks, &entry->holder, part->earlier);
         }
-        /* No later part is open any more, and none of them has begun. */
+        /* The later parts have not begun, so they have no locks to release. */
         for (struct list *link = &part->link; link != &entry->parts; link = link->next) {
             struct entry_part *later = CONTAINER_OF(link, struct entry_part, link);
             later->vote = PART_NO;
@@ -616,7 +656,11 @@ void vote_close(struct txn_voter *voter, struct entry *entry)
 
 /* -- The arrival of a part. */
 
-/* Return the entry to which the part belongs, or NULL if it cannot get a yes and is of no use. */
+/* Return the entry to which a part belongs, after creating it for a first part. Return NULL if the
+ * part is not the next one of its attempt, or if the outcome is known already.
+ *
+ * A new entry whose id is not above its coordinator's floor (entry.h) will say no. It still keeps
+ * the items, so that it can store the values if the attempt commits without its vote. */
 static struct entry *entry_for(struct txn_voter *voter, const struct attempt_header *header,
                                const struct message_txn_prepare *body)
 {

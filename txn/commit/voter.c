@@ -1,4 +1,8 @@
-/* txn/commit/voter.c - the voter's messages and timers, and its part in a recovery. */
+/* txn/commit/voter.c - the voter's messages and timers, and its part in a recovery.
+ *
+ * This file passes a PREPARE on to vote.c and an outcome to apply.c. It answers INQUIRE and ACCEPT
+ * itself, looks for entries that stand still, hands commits over to new replicas, and restores the
+ * voter after a restart. */
 #include "txn/commit/voter.h"
 
 #include "base/mutant.h"
@@ -18,13 +22,14 @@ enum {
     CHECK_MS = 50,
     /* A voter that has waited so long for a dot issues its own. One round trip is normal. */
     STALLED_MS = 250,
-    /* An applied entry waits so long for the notice that the attempt is done, and then collects the
-     * confirmations itself. The notice is slow, because it follows a deferred sync on every
-     * voter. */
+    /* An entry that is applied waits so long for DONE, and this node then collects the
+     * confirmations itself. DONE is slow even if nothing fails, because each voter confirms only
+     * after a sync that it may defer. */
     UNCONFIRMED_MS = 2000,
-    /* The locks of an attempt count as blocked after this time if a partition lacks a quorum. Until
-     * then the coordinator may end the attempt without that partition. Replicas that are only
-     * silent may be paused, and are given longer. */
+    /* If a partition of an undecided attempt has no quorum, its locks count as *blocked* after this
+     * time, and a request that meets them fails instead of waiting. Until then, the coordinator may
+     * still end the attempt without that partition. The second time applies if a replica is merely
+     * suspect, because it may only be paused. */
     BLOCKED_AFTER_MS = 500,
     BLOCKED_BY_SILENT_AFTER_MS = 5000,
     STALLED_PER_CHECK = 256,
@@ -123,11 +128,12 @@ static bool has_room_for_answer(const struct txn_voter *voter)
     return voter->layer->commit.waiters_count < 2 * (size_t)voter->env->config->requests_max;
 }
 
-/* -- Paxos (rules 8, 9, 13 and 14). */
+/* -- The acceptor of Paxos, in a second round (rule 8) or a recovery (rule 9). */
 
-/* Return true if this node has lost its log since the attempt, or is a later member with the same
- * index. It may have said yes or accepted a proposal, so an answer from its present log could make
- * a recovery abort what has committed (rule 14). */
+/* Return true if this node has lost its log of votes since the attempt began, or has taken over the
+ * index of the member that the attempt names. The voter may then have said yes or accepted a
+ * proposal without this node knowing it. An answer from the present log could make a recovery abort
+ * what has committed, so such a node abstains (rule 14). */
 static bool has_lost_log(const struct txn_voter *voter, const struct attempt_voter *named)
 {
     const struct env *env = voter->env;
@@ -136,10 +142,12 @@ static bool has_lost_log(const struct txn_voter *voter, const struct attempt_vot
            named->admitted != env->members[env->options.self].admitted;
 }
 
-/* Return true if this node has copied one of the partitions since the attempt began. The sources of
- * that copy have waited for their locks and handed over their commits, so an attempt that this node
- * does not know as committed will never commit (rule 13). `self` is its index among the voters, or
- * -1. */
+/* Return true if this node is a successor (rule 13), which means that it has copied one of the
+ * attempt's partitions since the attempt began. `self` is its index among the voters, or -1.
+ *
+ * Suppose that n4 replaces n3 while an attempt is open. Each replica from which n4 copies first
+ * waits until its locks in the partition are gone, and then hands over the commits. If n4 has not
+ * been told that the attempt has committed, it never will commit, and n4 can answer with abort. */
 static bool is_successor(const struct txn_voter *voter, const struct attempt_header *header,
                          int self)
 {
@@ -157,8 +165,9 @@ static bool is_successor(const struct txn_voter *voter, const struct attempt_hea
     return false;
 }
 
-/* Fill in the response to an INQUIRE or ACCEPT, and return the entry if this node is to act as an
- * acceptor. */
+/* Return the entry with which this node answers an INQUIRE or ACCEPT, after creating it if no
+ * PREPARE has arrived. Return NULL if the node does not act as an acceptor. `response` then says
+ * why: the node knows the outcome, or abstains. */
 static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt_header *header,
                                    struct bytes encoded, struct message_txn_promise *response)
 {
@@ -180,8 +189,8 @@ static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt
     if (entry == NULL) {
         entry = entry_new(&voter->entries, header, encoded);
     }
-    /* A recovery takes a missing vote for a no, and may abort. A later yes could complete a
-     * unanimous vote, on which the coordinator would commit. */
+    /* From now on this voter gives no yes. A recovery takes a missing vote for a no, and may abort.
+     * A later yes could complete a unanimous vote, on which the coordinator would commit. */
     if (!MUTANT(txn_inquiry_leaves_vote_open)) {
         vote_close(voter, entry);
     }
@@ -190,8 +199,9 @@ static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt
     return entry;
 }
 
-/* Record a step toward the decision. Without a quorum of every partition, the rounds of a recovery
- * repeat without end, and are no progress. */
+/* Tell the requests that wait for the locks of an entry that its decision is making progress, which
+ * begins their timeout again. If a partition has no quorum, the rounds of a recovery repeat without
+ * end, so they do not count as progress. */
 static void note_deciding(struct txn_voter *voter, struct entry *entry)
 {
     for (unsigned i = 0; i < entry->decoded.groups_count; i++) {
@@ -213,9 +223,12 @@ void txn_voter_note_deciding(struct txn_voter *voter, struct attempt_id id)
     }
 }
 
-/* A proposer forgets its ballots in a crash, and could then propose both outcomes with one ballot.
- * A ballot is therefore granted only once. The answer waits for the sync, or a restart of this node
- * could break the promise. */
+/* Answer the first phase of Paxos: promise to ignore lower ballots, and report this node's vote and
+ * the proposal that it has accepted.
+ *
+ * A proposer does not store its ballots. After a crash it may use one again, and could then propose
+ * both outcomes with one ballot, so each ballot is granted only once. The answer waits for the
+ * sync, or a restart of this node could break the promise. */
 static void on_inquire(struct txn_voter *voter, uint16_t from, const struct message *message,
                        const struct attempt_header *header)
 {
@@ -241,6 +254,8 @@ static void on_inquire(struct txn_voter *voter, uint16_t from, const struct mess
                  MUTANT(txn_promise_unsynced) ? 0 : group_commit_newest(&voter->layer->commit));
 }
 
+/* Answer the second phase of Paxos: log the proposal and acknowledge it after the sync, unless a
+ * higher ballot has been promised. */
 static void on_accept(struct txn_voter *voter, uint16_t from, const struct message *message,
                       const struct attempt_header *header)
 {
@@ -268,9 +283,11 @@ static void on_accept(struct txn_voter *voter, uint16_t from, const struct messa
                       MUTANT(txn_accept_unsynced) ? 0 : commit->sequence);
 }
 
-/* -- Outcomes (rules 10 and 11). */
+/* -- Learning an outcome (rule 10), and forgetting it (rule 11). */
 
-/* Handle a MESSAGE_TXN_LEARN. Return the entry if it has work to do. */
+/* Handle a MESSAGE_TXN_LEARN, which has the outcome, dots or both. A message with neither is the
+ * coordinator's report of progress. Return the entry if its outcome is known, so that the caller
+ * applies it, and otherwise NULL. */
 static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct message *message)
 {
     const struct message_txn_learn *body = &message->txn_learn;
@@ -300,8 +317,9 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
         ASSERT(known == TXN_UNDECIDED || entry->outcome == known);
         return entry->outcome != TXN_UNDECIDED ? entry : NULL;
     }
-    /* The outcome may have overtaken the PREPARE. The attempt can be done after this confirmation,
-     * so the floor must refuse that PREPARE, whose locks would find no outcome. */
+    /* This node has no entry, but the PREPARE may still be on its way. After this confirmation the
+     * other voters may forget the attempt, and nobody could tell this node the outcome if it locked
+     * the keys then. Raising the coordinator's floor (entry.h) makes that PREPARE get a no. */
     if (body->outcome != TXN_UNDECIDED && message->request != 0) {
         uint64_t *floor = &voter->entries.floors[id.coordinator];
         bool defers = group_commit_defer(commit, true);
@@ -391,7 +409,8 @@ static bool has_silent_replica(const struct env *env, uint16_t partition)
     return false;
 }
 
-/* Tell the requests that meet the locks of an undecided entry whether waiting is futile. */
+/* Mark the locks of an undecided entry as blocked if one of its partitions has no quorum, and clear
+ * the mark otherwise. A request does not wait for a blocked lock. */
 static void note_blocked(struct txn_voter *voter, struct entry *entry)
 {
     uint64_t age_ms = (voter->env->now.ns - entry->holder.since_ns) / NS_PER_MS;
@@ -418,7 +437,8 @@ static void await_done(struct txn_voter *voter, struct entry *entry)
     list_push_back(&voter->entries.applied, &entry->checked);
 }
 
-/* Return false if a voter cannot confirm the outcome now, and has not left. */
+/* Return false if an asked voter is down and may return. The attempt cannot be done without its
+ * confirmation, so there is no use in collecting the others now. */
 static bool can_be_done(const struct txn_voter *voter, const struct entry *entry)
 {
     const struct env *env = voter->env;
@@ -435,7 +455,8 @@ static bool can_be_done(const struct txn_voter *voter, const struct entry *entry
     return true;
 }
 
-/* Very many entries can wait for a member that is down, so each check looks at only a few. */
+/* Have the confirmations collected for the applied entries that have waited too long for DONE. Very
+ * many entries can wait for a member that is down, so each call looks at a limited number. */
 static void check_applied(struct txn_voter *voter)
 {
     struct list *applied = &voter->entries.applied;
@@ -453,7 +474,12 @@ static void check_applied(struct txn_voter *voter)
     }
 }
 
-/* Return true if the owner must have the attempt decided. */
+/* Do what is due for an entry that may stand still. An entry that waits for dots in vain goes on
+ * without them, and an old one that has logged nothing is dropped.
+ *
+ * Return true if the entry is logged and undecided, and its coordinator cannot be relied on: the
+ * coordinator is down, nothing has been heard of the attempt for a while, or this node has
+ * restarted and may have missed the outcome. */
 static bool check_entry(struct txn_voter *voter, struct entry *entry)
 {
     struct env *env = voter->env;
@@ -505,7 +531,7 @@ static void on_check(void *context, struct timer *timer)
     }
 }
 
-/* -- Moves and rebuilds (rule 12). */
+/* -- Handing commits over to a node that copies a partition (rule 12). */
 
 static bool has_partition(const struct attempt_header *header, uint16_t partition)
 {
@@ -518,8 +544,8 @@ static bool has_partition(const struct attempt_header *header, uint16_t partitio
 }
 
 /* An entry that is not logged has neither said yes nor accepted anything, so no quorum relies on
- * it. It is left out, because its outcome may be the wrong one of a recovery that ran after the
- * attempt was done (rule 11). */
+ * it. It is left out, because its outcome may be wrong: a recovery that runs after the voters have
+ * forgotten an attempt (rule 11) can find another outcome than the real one. */
 struct bytes txn_voter_hand_over(const struct txn_voter *voter, uint16_t partition)
 {
     struct buf out;
@@ -546,8 +572,9 @@ struct bytes txn_voter_hand_over(const struct txn_voter *voter, uint16_t partiti
     return handed;
 }
 
-/* Record a commit that the source of a move has handed over, or this node would answer a recovery
- * with abort (rule 13). The entry may exist already, with locks in another partition. */
+/* Record a commit that the source of a move or rebuild has handed over. This node is becoming a
+ * successor (rule 13), and would otherwise answer a recovery with abort. The entry may exist
+ * already, with locks in another partition. */
 static bool take_over_commit(struct txn_voter *voter, struct bytes encoded)
 {
     struct env *env = voter->env;

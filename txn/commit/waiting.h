@@ -1,11 +1,17 @@
-/* txn/commit/waiting.h - how the files of the voter wait and answer. Only they use this header. */
+/* txn/commit/waiting.h - how the files of the voter wait and answer.
+ *
+ * The voter never blocks. When an entry needs a record from the disk or the release of a lock, or
+ * has used up its turn, the work on it returns, and `voter->run` continues it later. An answer that
+ * depends on a write is held back until that write is durable. Only vote.c, apply.c and voter.c use
+ * this header. */
 #pragma once
 
 #include "quorum/vnode/store.h"
 #include "txn/commit/voter.h"
 
-/* The voter checks so many items of an entry before it lets other events pass. That
- * takes a millisecond or two. The locks hide from other requests how far the entry has come. */
+/* The voter checks so many items of an entry before it lets other events pass, which takes a
+ * millisecond or two. The keys stay locked in between, so no other request sees a half-done
+ * attempt. */
 enum { VOTER_ITEMS_PER_TURN = 256 };
 
 /* Have the voter continue with an entry on its next turn. */
@@ -24,8 +30,8 @@ enum voter_load voter_load(struct txn_voter *voter, struct entry *entry, struct 
                            enum load_need need, struct object *object, uint64_t *sequence);
 /* Start to read the record of `key` if it is not cached, without waiting for it. */
 void voter_prefetch(struct txn_voter *voter, struct bytes key);
-/* Return true if `key` is locked for an attempt whose outcome is being applied. The voter then
- * continues with the entry of `part` when that lock is gone. */
+/* Return true if `key` is locked by an attempt whose outcome is known and is being applied. The
+ * entry of `part` then waits, and the voter continues with it when that lock is gone. */
 bool voter_awaits_decided(struct txn_voter *voter, const struct entry_part *part, struct bytes key);
 
 /* Send the response to a request of `member`, which may be this node, once the batch `sequence` is
