@@ -151,12 +151,14 @@ struct partition_state keyspace_partition_state(struct keyspace *keyspace, uint1
                             ? readiness_is_behind(&keyspace->vnode.readiness, partition) &&
                                   writes_missing(&vnodes->partitions[partition], replicas) > 0
                             : replicas->self < 0 && rebuilding[replicas->members[i]];
-        healthy |= (uint32_t)(replica_is_current(vnodes, partition, i) && !is_stale) << i;
+        if (replica_is_current(vnodes, partition, i) && !is_stale) {
+            mask_add(&healthy, i);
+        }
     }
     return (struct partition_state){
         .replicas = (uint8_t)replica_count(holders),
         .healthy = (uint8_t)replica_count(holders & healthy),
-        .lacks_own = replicas->self >= 0 && ((holders & ~healthy) >> replicas->self & 1) != 0,
+        .lacks_own = replicas->self >= 0 && mask_has(holders & ~healthy, (unsigned)replicas->self),
         .available = vnode_has_quorum(vnodes, partition),
     };
 }

@@ -372,7 +372,7 @@ static void continue_reading(struct task *task)
     dotset_release(&cursor.dots);
     /* Any other replica would have to search its archive for the position again. */
     int last = replica_index(request->env, task->partition, cursor.member);
-    if (cursor.block != 0 && last >= 0 && (task->due_replicas >> last & 1) != 0) {
+    if (cursor.block != 0 && last >= 0 && mask_has(task->due_replicas, (unsigned)last)) {
         task->member = cursor.member;
     }
     ASSERT(task->forward == NULL);

@@ -202,7 +202,7 @@ static void take(const struct env *env, struct poll *poll, uint16_t from,
         polled->is_locked = polled->is_locked || due->is_locked;
         int replica = replica_index(env, due->partition, from);
         if (due->lag > 0 && replica >= 0) {
-            polled->due_replicas |= 1U << replica;
+            mask_add(&polled->due_replicas, (unsigned)replica);
         }
         if (due->lag > 0 && (!polled->is_due || due->sequence > polled->sequence)) {
             polled->is_due = true;

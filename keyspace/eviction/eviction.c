@@ -302,7 +302,9 @@ static uint8_t replicas_to_query(const struct eviction *eviction, uint16_t parti
         return 0;
     }
     for (unsigned i = 0; i < replicas->count; i++) {
-        ready |= (uint32_t)replica_is_ready(&eviction->layer->vnodes, partition, i) << i;
+        if (replica_is_ready(&eviction->layer->vnodes, partition, i)) {
+            mask_add(&ready, i);
+        }
     }
     return (uint8_t)MIN(replica_count(ready & replicas->new),
                         replica_count(ready & (replicas->old != 0 ? replicas->old : ready)));

@@ -78,8 +78,12 @@ static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partitio
 
     for (unsigned i = 0; i < replicas->count; i++) {
         if (!replica_is_joining(dbsize->env, partition, i)) {
-            ready |= (uint32_t)replica_is_ready(dbsize->vnodes, partition, i) << i;
-            current |= (uint32_t)replica_is_current(dbsize->vnodes, partition, i) << i;
+            if (replica_is_ready(dbsize->vnodes, partition, i)) {
+                mask_add(&ready, i);
+            }
+            if (replica_is_current(dbsize->vnodes, partition, i)) {
+                mask_add(&current, i);
+            }
         }
     }
     return prefer(is_regional ? prefer(ready, replicas->local) : ready, current);
@@ -95,14 +99,14 @@ static uint32_t least_refusing(const struct count_request *request,
 
     for (unsigned i = 0; i < replicas->count; i++) {
         unsigned refusals = request->refusals[replicas->members[i]];
-        if ((among >> i & 1) == 0 || refusals > refusals_min) {
+        if (!mask_has(among, i) || refusals > refusals_min) {
             continue;
         }
         if (refusals < refusals_min) {
             refusals_min = refusals;
             best = 0;
         }
-        best |= 1U << i;
+        mask_add(&best, i);
     }
     return best;
 }
@@ -185,7 +189,7 @@ static bool can_count(const struct dbsize *dbsize, uint16_t partition)
     int self = dbsize->env->replicas[partition].self;
 
     return self >= 0 &&
-           (counting_replicas(dbsize, partition, true /* is_regional */) >> self & 1) != 0;
+           mask_has(counting_replicas(dbsize, partition, true /* is_regional */), (unsigned)self);
 }
 
 void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message)

@@ -174,15 +174,17 @@ static unsigned choose_members(struct env *env, uint16_t partition, uint32_t abl
         uint32_t best = UINT32_MAX, chosen = 0;
         for (unsigned i = 0; i < replicas->count; i++) {
             uint32_t rank = (uint16_t)(env->options.self - replicas->members[i]);
-            rank |= rank != 0 ? (slow >> i & 1) << 16 : 0;
+            if (rank != 0 && mask_has(slow, i)) {
+                rank |= 1U << 16;
+            }
             rank |= (uint32_t)env->members[replicas->members[i]].is_withdrawn << 17;
-            if ((able >> i & 1) != 0 && rank < best) {
+            if (mask_has(able, i) && rank < best) {
                 best = rank;
                 chosen = i;
             }
         }
         members[count] = replicas->members[chosen];
-        able &= ~(1U << chosen);
+        mask_remove(&able, chosen);
     }
     return count;
 }
@@ -202,7 +204,9 @@ static unsigned choose_targets(struct key_scans *scans, struct scan_part *part, 
     for (unsigned i = 0; i < replicas->count; i++) {
         bool ready = replica_is_ready(scans->vnodes, partition, i) &&
                      !is_excluded(part, partition, replicas->members[i]);
-        usable |= (uint32_t)ready << i;
+        if (ready) {
+            mask_add(&usable, i);
+        }
     }
     part->joining = 0;
     if (old == 0) {
@@ -233,10 +237,10 @@ static bool targets_cover(const struct key_scans *scans, const struct scan_part 
     for (unsigned i = 0; i < part->targets_count; i++) {
         int replica = replica_index(env, partition, part->targets[i]);
         if (replica < 0 || !replica_is_ready(scans->vnodes, partition, (unsigned)replica) ||
-            replica_is_joining(env, partition, (unsigned)replica) != (part->joining >> i & 1)) {
+            replica_is_joining(env, partition, (unsigned)replica) != mask_has(part->joining, i)) {
             return false;
         }
-        targets |= 1U << replica;
+        mask_add(&targets, (unsigned)replica);
     }
     return tally_is_met(quorum_of(env, &part->request->query, partition), targets);
 }
@@ -387,7 +391,7 @@ static void send_to_targets(struct key_scans *scans, struct scan_part *part)
         scan_batch_send(part->batch, &message);
     } else {
         for (unsigned i = 0; i < part->targets_count; i++) {
-            message.scan.omits_absent = (part->joining >> i & 1) == 0;
+            message.scan.omits_absent = !mask_has(part->joining, i);
             key_scan_request_page(scans, part->targets[i], &message);
         }
     }
@@ -762,7 +766,7 @@ static void collect_candidates(struct scan_request *request, struct scan_part *p
                     .user = item->user,
                     .position = item->position,
                     .live = item->live,
-                    .full_copies = item->live && (part->joining >> i & 1) == 0,
+                    .full_copies = item->live && !mask_has(part->joining, i),
                     .disputed = !item->live,
                     .type = item->type,
                 };
@@ -804,7 +808,7 @@ static void page_merge(struct key_scans *scans, struct scan_request *request)
         const struct scan_page *page = &part->pages[i];
         ASSERT(page->received);
         request->position_end = MIN(request->position_end, page->position_end);
-        if ((part->joining >> i & 1) == 0) {
+        if (!mask_has(part->joining, i)) {
             skipped = MIN(skipped, page->skipped);
         }
         if (page->last.size > 0 &&

@@ -82,7 +82,7 @@ static void on_caught_up(void *context, uint16_t partition)
 
     anti_entropy->pulls[partition].truncated_by = 0;
     for (unsigned i = 0; i < replicas->count; i++) {
-        if ((replicas->local >> i & 1) == 0) { /* The new state must not wait for its turn. */
+        if (!mask_has(replicas->local, i)) { /* The new state must not wait for its turn. */
             vnode_report_again(&anti_entropy->vnodes->partitions[partition], i);
         }
     }
@@ -168,8 +168,8 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
             continue;
         }
         const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
-        bool excluded = (partition->peers_excluded >> theirs & 1) != 0;
-        bool behind = (partition->peers_behind >> theirs & 1) != 0;
+        bool excluded = mask_has(partition->peers_excluded, (unsigned)theirs);
+        bool behind = mask_has(partition->peers_behind, (unsigned)theirs);
         /* There is no valid report. */
         uint64_t digest =
             partition->report_valid[theirs]
@@ -301,7 +301,7 @@ static bool is_report_due(const struct vnodes *vnodes, uint16_t partition, unsig
     if (vnode->sent_version[theirs] == vnode->vector_version) {
         return false;
     }
-    return (replicas->local >> theirs & 1) != 0 || turn % VNODE_REMOTE_REPORT_ROUNDS == 0 ||
+    return mask_has(replicas->local, theirs) || turn % VNODE_REMOTE_REPORT_ROUNDS == 0 ||
            vnodes->round - vnode->sent_round[theirs] > VNODE_REMOTE_REPORT_ROUNDS ||
            vnode->sent_version[theirs] == 0 || vnode_is_catching_up(vnodes, partition);
 }

@@ -66,7 +66,7 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
         bool has_missing = replicas[i] != env->options.self && partition->report_valid[i] &&
                            member_is_live(env, replicas[i]) &&
                            !dotset_covers(&partition->vector, &partition->reports[i]);
-        if (has_missing && (unable >> i & 1) == 0) {
+        if (has_missing && !mask_has(unable, i)) {
             return;
         }
     }
@@ -96,7 +96,7 @@ uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
         }
         if (dotset_covers(&partition->vector, &partition->reports[i])) {
             pull->missing_since_ns[i] = 0;
-            pull->truncated_by &= ~(1U << i);
+            mask_remove(&pull->truncated_by, i);
             continue;
         }
         lacks = true;
@@ -198,7 +198,7 @@ static uint32_t overdue_sources(const struct anti_entropy *anti_entropy, uint16_
         if (since_ns != 0 && env->now.ns - since_ns >= PULL_GRACE_MS * NS_PER_MS &&
             member_is_live(env, replicas->members[i]) &&
             !dotset_covers(&partition->vector, &partition->reports[i])) {
-            sources |= 1U << i;
+            mask_add(&sources, i);
         }
     }
     /* A replica whose log is too short is never asked, so it cannot give a second opinion. */
@@ -225,10 +225,10 @@ static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
     for (unsigned step = 0; step < count; step++) {
         /* Rotate through the replicas, because one may be unable to read the records. */
         unsigned i = (unsigned)((step + anti_entropy->vnodes->round) % count);
-        if ((sources >> i & 1) == 0) {
+        if (!mask_has(sources, i)) {
             continue;
         }
-        if ((pull->truncated_by >> i & 1) != 0) {
+        if (mask_has(pull->truncated_by, i)) {
             begin_transfer_if_needed(anti_entropy, index);
             continue; /* Another replica's log may still have the writes. */
         }
@@ -657,11 +657,12 @@ static bool has_other_source(const struct anti_entropy *anti_entropy, int sender
 {
     const struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
     const struct replica_list *replicas = &anti_entropy->env->replicas[response->partition];
-    uint32_t unable = anti_entropy->pulls[response->partition].truncated_by | 1U << sender;
+    uint32_t unable =
+        anti_entropy->pulls[response->partition].truncated_by | mask_of((unsigned)sender);
     bool found = false;
 
     for (unsigned i = 0; i < replicas->count && !found; i++) {
-        found = (unable >> i & 1) == 0 && partition->report_valid[i] &&
+        found = !mask_has(unable, i) && partition->report_valid[i] &&
                 member_is_live(anti_entropy->env, replicas->members[i]);
         for (uint32_t j = 0; j < key->versions_count && found; j++) {
             found = dotset_has(&partition->reports[i], key->versions[j].dot);
@@ -703,8 +704,8 @@ static bool is_last_source(const struct anti_entropy *anti_entropy, uint16_t ind
     ASSERT(self >= 0);
     ASSERT(replica >= 0);
     (void)replicas_of(env, index, &count);
-    uint32_t tried = anti_entropy->pulls[index].unverified | 1U << replica | 1U << self |
-                     env->replicas[index].lost;
+    uint32_t tried = anti_entropy->pulls[index].unverified | mask_of((unsigned)replica) |
+                     mask_of((unsigned)self) | env->replicas[index].lost;
     return (unsigned)__builtin_popcount(tried) == count;
 }
 
@@ -774,10 +775,10 @@ static void on_merged(struct anti_entropy *anti_entropy, uint16_t from,
     pull->arrived_ns = 0;
     pull->merged_bytes = 0;
     if (response->pull_response.log_truncated && has_new_dots(partition, response)) {
-        pull->truncated_by |= 1U << replica;
+        mask_add(&pull->truncated_by, (unsigned)replica);
         begin_transfer_if_needed(anti_entropy, response->partition);
     }
-    if (!progressed && (pull->unverified >> replica & 1) != 0 &&
+    if (!progressed && mask_has(pull->unverified, (unsigned)replica) &&
         has_new_dots(partition, response) && all_have_reported(anti_entropy, response->partition)) {
         /* The other replicas lack the dots, or their logs do. */
         begin_transfer_if_needed(anti_entropy, response->partition);
@@ -836,10 +837,10 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
         }
         const struct message_key *key = &response->pull_response.keys[i];
         if (is_doubtful(anti_entropy, replica, response, index, key, &object)) {
-            pull->doubted |= 1U << replica;
+            mask_add(&pull->doubted, (unsigned)replica);
         } else if (!merge_key(anti_entropy, response, index, key, &object, last_source) &&
                    has_new_dots(partition, response)) {
-            pull->unverified |= 1U << replica;
+            mask_add(&pull->unverified, (unsigned)replica);
         }
         rest.pull_response.keys_count = 1;
         uint64_t bytes = message_keys_bytes(&rest);

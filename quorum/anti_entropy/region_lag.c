@@ -102,7 +102,7 @@ void region_lag_update(struct region_lag *lag, uint16_t partition)
         lag->by_partition[partition] = mem_alloc_zero(1, sizeof(struct lag_marks));
     }
     for (unsigned i = 0; i < replicas->count; i++) {
-        if ((replicas->local >> i & 1) == 0) {
+        if (!mask_has(replicas->local, i)) {
             update_mark(&lag->by_partition[partition]->by_replica[i], lag->vnodes, partition, i);
         }
     }
@@ -152,7 +152,7 @@ struct unconfirmed region_lag_of(const struct region_lag *lag, uint16_t member)
                 env->replicas[p].self >= 0 ? placement_region_mask(env, (uint16_t)p, member) : 0;
             struct unconfirmed least = {UINT64_MAX, UINT64_MAX};
             for (unsigned i = 0; region >> i != 0; i++) {
-                if ((region >> i & 1) != 0) {
+                if (mask_has(region, i)) {
                     struct unconfirmed one = lag_of_replica(lag, (uint16_t)p, i);
                     least = (struct unconfirmed){MIN(least.writes, one.writes),
                                                  MIN(least.age_ms, one.age_ms)};

@@ -270,7 +270,9 @@ static bool needs_upload(const struct coordinator *coordinator, const struct req
         upload_slow_replicas(coordinator->env, request->partition, request->op.value.size);
 
     for (unsigned i = 0; slow >> i != 0 && request->upload != NULL; i++) {
-        slow &= ~((uint32_t)upload_is_held(request->upload, round->replicas[i]) << i);
+        if (upload_is_held(request->upload, round->replicas[i])) {
+            mask_remove(&slow, i);
+        }
     }
     if ((slow & tally_members(round->w)) == 0 || key_is_range_tombstone(request->op.key)) {
         return false;
@@ -722,7 +724,7 @@ static uint16_t choose_holder(struct coordinator *coordinator, const struct requ
 
     for (unsigned i = 0; i < replicas->count; i++) {
         if (!upload_is_held(request->upload, replicas->members[i])) {
-            plan.excluded |= 1U << i;
+            mask_add(&plan.excluded, i);
         }
     }
     return forward_choose(coordinator->vnodes, &plan);

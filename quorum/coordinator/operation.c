@@ -597,7 +597,7 @@ static struct replica_view describe_replica(const struct coordinator *coordinato
         .member = request->round.replicas[replica],
         .live = member_is_live(coordinator->env, request->round.replicas[replica]),
         .answered = self || response->answered,
-        .unreadable = (request->round.failed >> replica & 1) != 0,
+        .unreadable = mask_has(request->round.failed, replica),
         .versions = versions,
         .versions_count = count,
     };

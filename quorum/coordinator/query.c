@@ -266,9 +266,9 @@ bool query_without_differing(struct coordinator *coordinator, struct request *re
         return false;
     }
     for (unsigned i = 0; i < round->responses.count; i++) {
-        if (((round->counted & others) >> i & 1) != 0 &&
+        if (mask_has(round->counted, i) && mask_has(others, i) &&
             !response_is_same(local, &round->responses.slots[i])) {
-            differing |= 1U << i;
+            mask_add(&differing, i);
         }
     }
     if (differing == 0 && tally_is_met(need, round->counted)) {

@@ -42,7 +42,7 @@ static void build_replica_list(struct env *env, uint16_t partition)
             place = list->count++;
             list->members[place] = sets->old.members[i];
         }
-        list->old |= (uint16_t)(1U << place);
+        list->old |= (uint16_t)mask_of((unsigned)place);
     }
     const struct replica_set *authoritative = replica_sets_authoritative(sets);
     for (int i = 0; i < list->count; i++) {
@@ -50,10 +50,13 @@ static void build_replica_list(struct env *env, uint16_t partition)
             list->self = (int8_t)i;
         }
         int place = replica_set_index(authoritative, list->members[i]);
-        bool lost =
-            place >= 0 && (sets->lost >> place & 1) != 0 && !MUTANT(rebuild_waits_for_removed);
-        list->lost |= (uint16_t)(lost << i);
-        list->local |= (uint16_t)(!env->members[list->members[i]].is_remote << i);
+        if (place >= 0 && mask_has(sets->lost, (unsigned)place) &&
+            !MUTANT(rebuild_waits_for_removed)) {
+            list->lost |= (uint16_t)mask_of((unsigned)i);
+        }
+        if (!env->members[list->members[i]].is_remote) {
+            list->local |= (uint16_t)mask_of((unsigned)i);
+        }
     }
     ASSERT(list->count <= QUORUM_REPLICAS_MAX);
     ASSERT((list->new | list->old) == (1 << list->count) - 1);
@@ -108,14 +111,16 @@ void placement_set_racks(struct env *env, const char *const *racks)
 uint16_t placement_region_mask(const struct env *env, uint16_t partition, uint16_t member)
 {
     const struct replica_list *list = &env->replicas[partition];
-    unsigned mask = 0;
+    uint32_t mask = 0;
 
     if (!env->members[member].is_remote) {
         return list->local;
     }
     for (unsigned i = 0; i < list->count; i++) {
         const char *region = member_region(env, list->members[i]);
-        mask |= (unsigned)(strcmp(region, member_region(env, member)) == 0) << i;
+        if (strcmp(region, member_region(env, member)) == 0) {
+            mask_add(&mask, i);
+        }
     }
     return (uint16_t)mask;
 }
@@ -210,14 +215,14 @@ bool placement_is_new_replica(const struct env *env, uint16_t partition)
 {
     const struct replica_list *list = &env->replicas[partition];
 
-    return list->self >= 0 && (list->new >> list->self & 1) != 0;
+    return list->self >= 0 && mask_has(list->new, (unsigned)list->self);
 }
 
 bool placement_is_old_replica(const struct env *env, uint16_t partition)
 {
     const struct replica_list *list = &env->replicas[partition];
 
-    return list->self >= 0 && (list->old >> list->self & 1) != 0;
+    return list->self >= 0 && mask_has(list->old, (unsigned)list->self);
 }
 
 void placement_set(struct env *env, uint16_t partition, const struct replica_sets *replicas)

@@ -87,11 +87,11 @@ static inline bool replica_is_joining(const struct env *env, uint16_t partition,
 {
     uint16_t old = env->replicas[partition].old;
 
-    return old != 0 && (old >> replica & 1) == 0;
+    return old != 0 && !mask_has(old, replica);
 }
 
 /* Return true if the replica was removed for good. */
 static inline bool replica_is_lost(const struct env *env, uint16_t partition, unsigned replica)
 {
-    return (env->replicas[partition].lost >> replica & 1) != 0;
+    return mask_has(env->replicas[partition].lost, replica);
 }

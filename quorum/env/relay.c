@@ -38,7 +38,7 @@ uint32_t relay_reachable_replicas(const struct env *env, uint16_t partition)
     }
     for (unsigned i = 0; i < replicas->count; i++) {
         if ((int)i != replicas->self && env->members[replicas->members[i]].live) {
-            reachable |= 1U << i;
+            mask_add(&reachable, i);
         }
     }
     return reachable;

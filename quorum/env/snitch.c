@@ -26,14 +26,15 @@ static uint32_t slow_at(const struct env *env, uint16_t partition, uint32_t amon
     }
     for (unsigned i = 0; i < count; i++) {
         const struct latency *latency = &env->members[replicas[i]].latencies[kind];
-        if ((among >> i & 1) != 0 && latency->mean_ns != 0) {
+        if (mask_has(among, i) && latency->mean_ns != 0) {
             best_ns = MIN(best_ns, latency_expected_ns(latency, now_ns));
         }
     }
     for (unsigned i = 0; i < count && best_ns != UINT64_MAX; i++) {
         const struct latency *latency = &env->members[replicas[i]].latencies[kind];
-        bool is_slow = latency_is_slow(latency_expected_ns(latency, now_ns), best_ns);
-        slow |= (among & (uint32_t)is_slow << i);
+        if (mask_has(among, i) && latency_is_slow(latency_expected_ns(latency, now_ns), best_ns)) {
+            mask_add(&slow, i);
+        }
     }
     return slow;
 }
@@ -41,11 +42,15 @@ static uint32_t slow_at(const struct env *env, uint16_t partition, uint32_t amon
 uint32_t snitch_slow_replicas(const struct env *env, uint16_t partition, uint32_t among)
 {
     int self = env->replicas[partition].self;
-    uint32_t others = among & ~(self >= 0 ? 1U << self : 0);
-    uint32_t withdrawn = 0;
+    uint32_t others = among, withdrawn = 0;
 
+    if (self >= 0) {
+        mask_remove(&others, (unsigned)self);
+    }
     for (unsigned i = 0; i < env->replicas[partition].count; i++) {
-        withdrawn |= (uint32_t)env->members[env->replicas[partition].members[i]].is_withdrawn << i;
+        if (env->members[env->replicas[partition].members[i]].is_withdrawn) {
+            mask_add(&withdrawn, i);
+        }
     }
     uint32_t compared = others & ~withdrawn;
     return (others & withdrawn) | slow_at(env, partition, compared, LATENCY_READ) |
@@ -62,7 +67,7 @@ unsigned snitch_preferred(const struct env *env, uint16_t partition, uint32_t am
     /* Rendezvous hashing (Thaler and Ravishankar, 1998) gives all partitions the same order. */
     for (unsigned i = 0; i < replicas->count; i++) {
         const uint64_t name = env->now.ns >> PERIOD_SHIFT << 16 | replicas->members[i];
-        uint64_t weight = (among >> i & 1) == 0
+        uint64_t weight = !mask_has(among, i)
                               ? 0
                               : hash_seeded((struct bytes){(const uint8_t *)&name, sizeof(name)},
                                             env->options.hash_seed);
@@ -80,13 +85,13 @@ unsigned snitch_choose(const struct env *env, uint16_t partition, uint32_t able,
     unsigned replicas_count, count = 0;
     const uint16_t *replicas = replicas_of(env, partition, &replicas_count);
     int self = env->replicas[partition].self;
-    uint32_t first = self >= 0 ? able & 1U << self : 0,
+    uint32_t first = self >= 0 ? able & mask_of((unsigned)self) : 0,
              slow = snitch_slow_replicas(env, partition, able);
     const uint32_t order[] = {first, able & ~slow & ~first, slow};
 
     for (unsigned k = 0; k < ARRAY_COUNT(order); k++) {
         for (unsigned i = 0; i < replicas_count && count < wanted; i++) {
-            if ((order[k] >> i & 1) != 0) {
+            if (mask_has(order[k], i)) {
                 members[count++] = replicas[i];
             }
         }
@@ -118,11 +123,13 @@ uint32_t snitch_slow_coordinators(const struct env *env, uint16_t partition, uin
         const struct member *member = &env->members[replicas[i]];
         const struct latency *latencies = member->latencies;
         /* Only a forwarded operation can show a recovery, so one gets through now and then. */
-        bool is_slow = ((at_results >> i & 1) != 0 &&
+        bool is_slow = (mask_has(at_results, i) &&
                         !latency_probe_is_due(&latencies[LATENCY_RESULT], now_ns)) ||
-                       ((at_reads >> i & 1) != 0 && is_recent(&latencies[LATENCY_READ], now_ns)) ||
-                       ((at_writes >> i & 1) != 0 && is_recent(&latencies[LATENCY_ACK], now_ns));
-        slow |= (uint32_t)(is_slow || member->is_withdrawn) << i;
+                       (mask_has(at_reads, i) && is_recent(&latencies[LATENCY_READ], now_ns)) ||
+                       (mask_has(at_writes, i) && is_recent(&latencies[LATENCY_ACK], now_ns));
+        if (is_slow || member->is_withdrawn) {
+            mask_add(&slow, i);
+        }
     }
     return slow & among;
 }
@@ -227,7 +234,7 @@ bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
     uint32_t comparable = comparable_replicas(env, member, partition);
     for (unsigned i = 0; i < replicas->count; i++) {
         const struct member *other = &env->members[replicas->members[i]];
-        if ((comparable >> i & 1) != 0 && other->live && other->probes.received_ns != 0 &&
+        if (mask_has(comparable, i) && other->live && other->probes.received_ns != 0 &&
             is_recent(&other->probes, now_ns)) {
             best_ns = MIN(best_ns, latency_expected_ns(&other->probes, now_ns));
         }
@@ -255,9 +262,9 @@ uint32_t snitch_avoided_replicas(struct env *env, uint16_t partition, uint32_t a
 
     for (unsigned i = 0; i < replicas->count; i++) {
         uint16_t member = replicas->members[i];
-        if ((among >> i & 1) != 0 &&
+        if (mask_has(among, i) &&
             (env->members[member].is_withdrawn || snitch_avoids(env, member, partition))) {
-            avoided |= 1U << i;
+            mask_add(&avoided, i);
         }
     }
     return avoided;

@@ -31,7 +31,7 @@ uint32_t upload_slow_replicas(const struct env *env, uint16_t partition, uint64_
         uint16_t member = replicas->members[i];
         if (member != env->options.self && member_is_live(env, member) &&
             size > io->link_room(io->context, member)) {
-            slow |= 1U << i;
+            mask_add(&slow, i);
         }
     }
     return slow;
@@ -44,8 +44,8 @@ uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, ui
     uint32_t slow = upload_slow_replicas(env, partition, size), congested = 0;
 
     for (unsigned i = 0; slow >> i != 0; i++) {
-        if ((slow >> i & 1) != 0 && io->link_room(io->context, replicas->members[i]) == 0) {
-            congested |= 1U << i;
+        if (mask_has(slow, i) && io->link_room(io->context, replicas->members[i]) == 0) {
+            mask_add(&congested, i);
         }
     }
     return congested;
@@ -60,7 +60,7 @@ static uint32_t bit_of(const struct upload *upload, uint16_t member)
 {
     for (unsigned i = 0; i < upload->members_count; i++) {
         if (upload->members[i] == member) {
-            return 1U << i;
+            return mask_of(i);
         }
     }
     return 0;
@@ -172,7 +172,7 @@ static void send_to_replicas(struct env *env, const struct upload *upload, uint3
 {
     message->request = upload->pending.id;
     for (unsigned i = 0; i < upload->members_count; i++) {
-        if ((mask >> i & 1) != 0) {
+        if (mask_has(mask, i)) {
             send_message(env, upload->members[i], message);
         }
     }
@@ -196,7 +196,9 @@ static void follow_replicas(struct env *env, struct upload *upload, uint16_t par
         uint32_t before = *masks[k];
         *masks[k] = 0;
         for (unsigned i = 0; i < replicas->count; i++) {
-            *masks[k] |= (uint32_t)((before & bits[i]) != 0) << i;
+            if ((before & bits[i]) != 0) {
+                mask_add(masks[k], i);
+            }
         }
     }
     upload->members_count = replicas->count;
@@ -209,7 +211,9 @@ static uint32_t live_members(const struct env *env, const struct upload *upload)
     uint32_t live = 0;
 
     for (unsigned i = 0; i < upload->members_count; i++) {
-        live |= (uint32_t)member_is_live(env, upload->members[i]) << i;
+        if (member_is_live(env, upload->members[i])) {
+            mask_add(&live, i);
+        }
     }
     return live;
 }

@@ -28,7 +28,7 @@ static uint32_t bit_of(const struct env *env, uint16_t partition, uint16_t membe
 {
     int replica = replica_index(env, partition, member);
 
-    return replica >= 0 ? 1U << replica : 0;
+    return replica >= 0 ? mask_of((unsigned)replica) : 0;
 }
 
 /* Return the replicas outside `excluded` that suit the plan best, whatever their latency. */
@@ -43,11 +43,21 @@ static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_
     for (unsigned i = 0; i < replicas->count; i++) {
         const struct member *member = &env->members[replicas->members[i]];
         bool stays = (int)i == replicas->self || !member->stops || MUTANT(forward_to_stopping);
-        ready |= (uint32_t)replica_is_ready(vnodes, plan->partition, i) << i;
-        staying |= (uint32_t)stays << i;
-        withdrawn |= (uint32_t)member->is_withdrawn << i;
-        roomy |= (uint32_t)(member->disk_space <= plan->fullest) << i;
-        not_full |= (uint32_t)(member->disk_space <= MAX(plan->fullest, DISK_SPACE_CRITICAL)) << i;
+        if (replica_is_ready(vnodes, plan->partition, i)) {
+            mask_add(&ready, i);
+        }
+        if (stays) {
+            mask_add(&staying, i);
+        }
+        if (member->is_withdrawn) {
+            mask_add(&withdrawn, i);
+        }
+        if (member->disk_space <= plan->fullest) {
+            mask_add(&roomy, i);
+        }
+        if (member->disk_space <= MAX(plan->fullest, DISK_SPACE_CRITICAL)) {
+            mask_add(&not_full, i);
+        }
     }
     ready &= ~excluded;
     if (plan->regional && (replicas->local & complete) != 0 && !MUTANT(region_forwards_anywhere)) {
@@ -64,7 +74,9 @@ static uint32_t replicas_in_rack(const struct env *env, uint16_t partition)
     uint32_t in_rack = 0;
 
     for (unsigned i = 0; i < replicas->count; i++) {
-        in_rack |= (uint32_t)env->members[replicas->members[i]].shares_rack << i;
+        if (env->members[replicas->members[i]].shares_rack) {
+            mask_add(&in_rack, i);
+        }
     }
     return in_rack;
 }
@@ -78,15 +90,14 @@ static uint16_t choose_fast(struct env *env, uint16_t partition, uint32_t among)
     uint32_t near = replicas_in_rack(env, partition);
 
     for (unsigned i = 0; i < replicas->count; i++) {
-        if ((near >> i & 1) != 0 &&
-            snitch_coordinates_slowly(env, replicas->members[i], partition)) {
-            near &= ~(1U << i);
+        if (mask_has(near, i) && snitch_coordinates_slowly(env, replicas->members[i], partition)) {
+            mask_remove(&near, i);
         }
     }
     among = prefer(among, ~snitch_slow_coordinators(env, partition, among));
     among = prefer(among, near);
     unsigned at = (unsigned)prng_below(&env->prng, replicas->count);
-    while ((among >> at & 1) == 0) {
+    while (!mask_has(among, at)) {
         at = (at + 1) % replicas->count;
     }
     return replicas->members[at];
@@ -100,7 +111,7 @@ static uint16_t choose_first(struct env *env, uint16_t partition, uint32_t among
 
     for (;;) {
         unsigned first = (unsigned)__builtin_ctz(prefer(among, near));
-        among &= ~(1U << first);
+        mask_remove(&among, first);
         if (among == 0 || !snitch_avoids(env, replicas->members[first], partition)) {
             return replicas->members[first];
         }

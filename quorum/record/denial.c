@@ -3,6 +3,7 @@
 
 #include "base/mutant.h"
 #include "quorum/record/convergent.h"
+#include "quorum/record/replicas.h"
 
 /* -- What can have replaced a version. */
 
@@ -327,7 +328,7 @@ static void blame_deniers(const struct denial_evidence *evidence, const struct v
     }
     for (unsigned i = 0; i < evidence->count; i++) {
         if ((unconfirmed >> i & 1) != 0 && !evidence->responses[i].left_out) {
-            out->unverified |= 1U << i;
+            mask_add(&out->unverified, i);
         }
     }
 }

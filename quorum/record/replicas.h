@@ -104,6 +104,12 @@ static inline void mask_remove(uint32_t *mask, unsigned index)
     *mask &= ~(1U << index);
 }
 
+/* Return the mask that has only the replica with this index. */
+static inline uint32_t mask_of(unsigned index)
+{
+    return 1U << index;
+}
+
 /* Return the number of replicas in a bit mask. */
 static inline unsigned replica_count(uint32_t mask)
 {

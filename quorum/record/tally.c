@@ -103,10 +103,10 @@ uint32_t tally_choose(struct tally tally, uint32_t chosen, uint32_t candidates, 
     candidates &= ~chosen;
     for (unsigned sets = tally.sets[1] != 0 ? 2 : 1; sets > 0; sets--) {
         for (unsigned i = 0; i < count; i++) {
-            uint32_t bit = 1U << (start + i) % count;
-            if ((bit & candidates & ~added) != 0 &&
-                sets_needing(tally, chosen | added, bit) >= sets) {
-                added |= bit;
+            unsigned replica = (start + i) % count;
+            if (mask_has(candidates, replica) && !mask_has(added, replica) &&
+                sets_needing(tally, chosen | added, mask_of(replica)) >= sets) {
+                mask_add(&added, replica);
             }
         }
     }
@@ -119,11 +119,13 @@ uint32_t tally_translate(uint32_t mask, const struct replica_list *before,
     uint32_t moved = 0;
 
     for (unsigned i = 0; i < before->count; i++) {
-        if ((mask >> i & 1) == 0) {
+        if (!mask_has(mask, i)) {
             continue;
         }
         for (unsigned j = 0; j < now->count; j++) {
-            moved |= (uint32_t)(before->members[i] == now->members[j]) << j;
+            if (before->members[i] == now->members[j]) {
+                mask_add(&moved, j);
+            }
         }
     }
     return moved;

@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "quorum/env/hlc.h"
+#include "quorum/record/replicas.h"
 
 /* -- Requests. */
 
@@ -155,7 +156,9 @@ void responses_add(struct responses *responses, struct env *env, unsigned replic
 void responses_leave_out(struct responses *responses, uint32_t mask)
 {
     for (unsigned i = 0; i < responses->count; i++) {
-        responses->slots[i].left_out |= (mask >> i & 1) != 0;
+        if (mask_has(mask, i)) {
+            responses->slots[i].left_out = true;
+        }
     }
 }
 
@@ -172,7 +175,7 @@ uint32_t responses_forget_incomplete(struct responses *responses, unsigned self)
         const struct response *slot = &responses->slots[i];
         if (i != self && slot->covered == NULL && !slot->left_out) {
             responses_forget(responses, i);
-            forgotten |= 1U << i;
+            mask_add(&forgotten, i);
         }
     }
     return forgotten;

@@ -65,9 +65,9 @@ static bool update_relayed(struct round *round)
         return false;
     }
     for (unsigned i = 0; i < round->replicas_count; i++) {
-        if ((direct >> i & 1) != 0 && round->replicas[i] != round->options.relay &&
+        if (mask_has(direct, i) && round->replicas[i] != round->options.relay &&
             snitch_is_unresponsive(env, round->replicas[i])) {
-            added |= 1U << i;
+            mask_add(&added, i);
         }
     }
     round->relayed |= added;
@@ -97,7 +97,9 @@ uint32_t round_ready(const struct round *round)
     uint32_t mask = round->relayed;
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
-        mask |= (uint32_t)replica_is_ready(vnodes, round->options.partition, i) << i;
+        if (replica_is_ready(vnodes, round->options.partition, i)) {
+            mask_add(&mask, i);
+        }
     }
     return mask;
 }
@@ -107,7 +109,9 @@ uint32_t round_suspects(const struct round *round)
     uint32_t mask = 0;
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
-        mask |= (uint32_t)round->rounds->env->members[round->replicas[i]].silent << i;
+        if (round->rounds->env->members[round->replicas[i]].silent) {
+            mask_add(&mask, i);
+        }
     }
     return mask;
 }
@@ -117,7 +121,9 @@ uint32_t round_with_space(const struct round *round, bool small)
     uint32_t mask = 0;
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
-        mask |= (uint32_t)disk_space_at(round->rounds->env, round->replicas[i], small) << i;
+        if (disk_space_at(round->rounds->env, round->replicas[i], small)) {
+            mask_add(&mask, i);
+        }
     }
     return mask;
 }
@@ -237,7 +243,7 @@ static void send_to_replica(const struct round *round, unsigned replica, struct 
 {
     struct env *env = round->rounds->env;
 
-    if ((round->relayed >> replica & 1) != 0) {
+    if (mask_has(round->relayed, replica)) {
         send_through_relay(env, round->options.relay, round->replicas[replica], message);
     } else {
         send_message(env, round->replicas[replica], message);
@@ -251,7 +257,7 @@ static void send_read(struct round *round, unsigned replica)
 
     ASSERT(replica != round->self);
     uint16_t read_number = responses_on_request(&round->responses, replica);
-    round->sent |= 1U << replica;
+    mask_add(&round->sent, replica);
     struct message message = {
         .type = MESSAGE_READ,
         .partition = round->options.partition,
@@ -281,7 +287,7 @@ static uint32_t ask_candidates(struct round *round, struct tally wanted, uint32_
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
         unsigned replica = (start + i) % round->replicas_count;
-        if ((added >> replica & 1) != 0) {
+        if (mask_has(added, replica)) {
             send_read(round, replica);
         }
     }
@@ -295,7 +301,7 @@ static uint32_t awaited_regions(const struct round *round, uint32_t among)
     uint32_t awaited = round->sent & ~round->counted & among, regions = 0;
 
     for (unsigned i = 0; awaited >> i != 0; i++) {
-        if ((awaited >> i & 1) != 0) {
+        if (mask_has(awaited, i)) {
             regions |= placement_region_mask(round->rounds->env, round->options.partition,
                                              round->replicas[i]);
         }
@@ -341,7 +347,7 @@ static void probe(struct round *round, uint32_t slow)
     slow &= ~round->sent;
     for (unsigned i = 0; slow >> i != 0; i++) {
         const struct member *member = &env->members[round->replicas[i]];
-        if ((slow >> i & 1) != 0 &&
+        if (mask_has(slow, i) &&
             latency_probe_is_due(&member->latencies[LATENCY_READ], env->now.ns)) {
             env->stats.slow_replica_probes++;
             send_read(round, i);
@@ -396,13 +402,13 @@ static uint32_t congested_replicas(const struct round *round, const struct messa
 static bool omits_values(const struct round *round, unsigned replica)
 {
     uint64_t size = repair_size(round->write.message);
-    uint32_t bit = 1U << replica;
 
     if (size == 0 ||
-        (upload_slow_replicas(round->rounds->env, round->options.partition, size) & bit) == 0) {
+        !mask_has(upload_slow_replicas(round->rounds->env, round->options.partition, size),
+                  replica)) {
         return false;
     }
-    return (congested_replicas(round, round->write.message) & bit) != 0 ||
+    return mask_has(congested_replicas(round, round->write.message), replica) ||
            round->r.needed[0] < round->w.needed[0];
 }
 
@@ -438,9 +444,9 @@ static void send_write(struct round *round)
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
         uint16_t member = round->replicas[i];
-        bool is_reached = member_is_live(env, member) || (round->relayed >> i & 1) != 0;
-        if ((done >> i & 1) == 0 && is_reached && disk_space_at(env, member, write->small)) {
-            round->sent |= 1U << i;
+        bool is_reached = member_is_live(env, member) || mask_has(round->relayed, i);
+        if (!mask_has(done, i) && is_reached && disk_space_at(env, member, write->small)) {
+            mask_add(&round->sent, i);
             latency_sent(&env->members[member].latencies[LATENCY_ACK], round->pending.id,
                          env->now.ns);
             send_to_replica(round, i, first_form(round, i));
@@ -469,7 +475,7 @@ void round_broadcast(const struct round *round, struct message *message)
     ASSERT(message->request == 0);
     for (unsigned i = 0; i < round->replicas_count; i++) {
         uint16_t member = round->replicas[i];
-        if ((omitted >> i & 1) == 0 && member_is_live(env, member) &&
+        if (!mask_has(omitted, i) && member_is_live(env, member) &&
             disk_space_at(env, member, true)) {
             send_message(env, member, message);
         }
@@ -590,14 +596,12 @@ static void exclude(struct round *round, uint32_t mask)
  * if the round has lost a response. */
 static bool withdraw(struct round *round, int replica)
 {
-    uint32_t bit = replica >= 0 ? 1U << replica : 0;
-
-    if (!is_running(round) || (round->counted & bit) == 0 || MUTANT(old_ack_counts) ||
-        MUTANT(stale_epoch_ack)) {
+    if (!is_running(round) || replica < 0 || !mask_has(round->counted, (unsigned)replica) ||
+        MUTANT(old_ack_counts) || MUTANT(stale_epoch_ack)) {
         return false;
     }
-    round->counted &= ~bit;
-    round->sent &= ~bit;
+    mask_remove(&round->counted, (unsigned)replica);
+    mask_remove(&round->sent, (unsigned)replica);
     if (round->kind == ROUND_QUERY) {
         responses_forget(&round->responses, (unsigned)replica);
     }
@@ -607,7 +611,7 @@ static bool withdraw(struct round *round, int replica)
 static void count(struct round *round, unsigned replica)
 {
     ASSERT(replica < round->replicas_count || replica == ROUND_NOT_REPLICA);
-    round->counted |= 1U << replica;
+    mask_add(&round->counted, replica);
     (void)complete_if_met(round);
 }
 
@@ -633,7 +637,7 @@ static void schedule_hedge(struct round *round)
         return;
     }
     for (unsigned i = 0; i < round->replicas_count; i++) {
-        if ((round->sent >> i & 1) != 0) {
+        if (mask_has(round->sent, i)) {
             at_ns = MAX(at_ns, env->now.ns + snitch_hedge_delay_ns(env, round->replicas[i]));
         }
     }
@@ -844,15 +848,15 @@ static void on_write_refused(struct round *round, unsigned replica, enum refuse_
     } else if (reason == REFUSE_LATE && !round->write.ordered) {
         count(round, replica);
     } else if (reason == REFUSE_LATE && is_unskippable(round)) {
-        round->move->late |= 1U << replica;
+        mask_add(&round->move->late, replica);
         count(round, replica);
     } else if (reason == REFUSE_LATE && round->write.message->type == MESSAGE_REPAIR) {
         restart(round);
     } else if (reason == REFUSE_LATE || reason == REFUSE_BUSY || reason == REFUSE_DISK_FULL) {
-        mark_failed(round, 1U << replica);
+        mark_failed(round, mask_of(replica));
         proceed(round, OUTCOME_NO_QUORUM);
     } else { /* The replica is catching up or moving, so a new epoch may still help. */
-        mark_failed(round, 1U << replica);
+        mark_failed(round, mask_of(replica));
         send_write(round);
     }
 }
@@ -877,8 +881,10 @@ static void on_query_refused(struct round *round, unsigned replica,
         send_read(round, replica);
         return;
     }
-    mark_failed(round, 1U << replica);
-    round->excluded |= (uint32_t)(reason == REFUSE_UNREADABLE) << replica;
+    mark_failed(round, mask_of(replica));
+    if (reason == REFUSE_UNREADABLE) {
+        mask_add(&round->excluded, replica);
+    }
     round->blocking_partition =
         (uint16_t)(refusal->blocking_partition % round->rounds->env->options.partitions_count);
     proceed(round, outcome_of_refusal(reason));
@@ -907,12 +913,12 @@ static void on_response(struct pending_request *pending, uint16_t from,
         } else if (is_refusal(message) && message->read_number == 0 && !round->complete) {
             on_write_refused(round, replica, message->refusal.reason);
         }
-    } else if (((round->counted | round->excluded) >> replica & 1) != 0) {
+    } else if (mask_has(round->counted | round->excluded, replica)) {
         return;
     } else if (message->type == MESSAGE_READ_RESPONSE &&
                responses_expect(&round->responses, replica, message, round->query.want_payloads)) {
         on_read_response(round, replica, &message->read_response);
-    } else if (is_refusal(message) && (round->sent >> replica & 1) != 0 &&
+    } else if (is_refusal(message) && mask_has(round->sent, replica) &&
                (message->read_number == 0 ||
                 message->read_number == round->responses.slots[replica].read_number)) {
         on_query_refused(round, replica, &message->refusal);
@@ -1049,7 +1055,7 @@ bool round_ask_unreported(struct round *round, const struct merged *merged)
     mark_failed(round, again & ~ready);
     reopen(round);
     for (unsigned i = 0; i < round->responses.count; i++) {
-        if (((again & ready) >> i & 1) != 0) {
+        if (mask_has(again, i) && mask_has(ready, i)) {
             send_read(round, i);
         }
     }
@@ -1198,7 +1204,7 @@ static void on_member(struct pending_request *pending, struct member_change chan
     struct round *round = round_of(pending);
     struct env *env = round->rounds->env;
     int replica = replica_index(env, round->options.partition, change.member);
-    uint32_t bit = replica >= 0 ? 1U << replica : 0;
+    uint32_t bit = replica >= 0 ? mask_of((unsigned)replica) : 0;
     bool live = member_is_live(env, change.member);
 
     if (round->kind == ROUND_NONE && round->options.owner->on_member != NULL) {
@@ -1286,7 +1292,7 @@ static void on_epoch(struct pending_request *pending, uint16_t partition,
 static void on_member_data_loss(struct round *round, uint16_t member)
 {
     int replica = replica_index(round->rounds->env, round->options.partition, member);
-    uint32_t bit = replica >= 0 ? 1U << replica : 0;
+    uint32_t bit = replica >= 0 ? mask_of((unsigned)replica) : 0;
 
     if (round->complete && (round->counted & bit) != 0) {
         restart(round);

@@ -280,5 +280,5 @@ bool round_expires_soon(const struct round *round, const struct object *object);
 /* Return the mask that contains only this node. */
 static inline uint32_t round_self_bit(const struct round *round)
 {
-    return 1U << round->self;
+    return mask_of(round->self);
 }

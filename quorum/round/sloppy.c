@@ -96,10 +96,10 @@ static void try_next_fallback(struct sloppy *sloppy, unsigned replica)
     const struct replica_sets *sets = &env->replica_sets[sloppy->write->partition];
 
     for (unsigned k = 0; k < sets->fallbacks_count; k++) {
-        if (is_usable(env, sets->fallbacks[k]) && (sloppy->offered >> k & 1) == 0 &&
+        if (is_usable(env, sets->fallbacks[k]) && !mask_has(sloppy->offered, k) &&
             replica_of_fallback(sloppy, sets->fallbacks[k]) < 0) {
             sloppy->fallbacks[replica] = sets->fallbacks[k];
-            sloppy->offered |= 1U << k;
+            mask_add(&sloppy->offered, k);
             send_hint(sloppy, replica);
             return;
         }
@@ -111,7 +111,7 @@ void sloppy_send(struct sloppy *sloppy, uint32_t missing)
     ASSERT(missing >> QUORUM_REPLICAS_MAX == 0);
     for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         uint16_t fallback = sloppy->fallbacks[i];
-        if (((missing & ~sloppy->hinted) >> i & 1) != 0 &&
+        if (mask_has(missing, i) && !mask_has(sloppy->hinted, i) &&
             (fallback == QUORUM_MEMBER_NONE || !member_is_live(sloppy->commit->env, fallback))) {
             try_next_fallback(sloppy, i);
         }
@@ -123,7 +123,7 @@ void sloppy_on_response(struct sloppy *sloppy, uint16_t from, bool stored)
     int replica = replica_of_fallback(sloppy, from);
 
     if (replica >= 0 && stored) {
-        sloppy->hinted |= 1U << replica;
+        mask_add(&sloppy->hinted, (unsigned)replica);
     } else if (replica >= 0) {
         sloppy->fallbacks[replica] = QUORUM_MEMBER_NONE;
     }
@@ -135,10 +135,12 @@ void sloppy_forget(struct sloppy *sloppy, uint16_t member, bool lost_data)
     int replica = replica_of_fallback(sloppy, member);
 
     for (unsigned k = 0; k < sets->fallbacks_count; k++) {
-        sloppy->offered &= ~((uint32_t)(sets->fallbacks[k] == member) << k);
+        if (sets->fallbacks[k] == member) {
+            mask_remove(&sloppy->offered, k);
+        }
     }
-    if (replica >= 0 && (lost_data || (sloppy->hinted >> replica & 1) == 0)) {
-        sloppy->hinted &= ~(1U << replica);
+    if (replica >= 0 && (lost_data || !mask_has(sloppy->hinted, (unsigned)replica))) {
+        mask_remove(&sloppy->hinted, (unsigned)replica);
         sloppy->fallbacks[replica] = QUORUM_MEMBER_NONE;
     }
 }
@@ -161,7 +163,7 @@ void sloppy_on_epoch(struct sloppy *sloppy, const struct replica_list *before)
         if (replica >= 0 && replica_index(env, partition, fallbacks[i]) < 0) {
             sloppy->fallbacks[replica] = fallbacks[i];
         } else if (replica >= 0) {
-            sloppy->hinted &= ~(1U << replica);
+            mask_remove(&sloppy->hinted, (unsigned)replica);
         }
     }
 }

@@ -169,7 +169,7 @@ static void on_turn_response(struct pending_request *request, uint16_t from,
         vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)replica,
                          &response->scrub_response.vector->vector, scrub->env->now.ns);
     }
-    turn->granted_mask |= 1U << replica;
+    mask_add(&turn->granted_mask, (unsigned)replica);
     (void)replicas_of(env, turn->partition, &count);
     uint32_t granted = turn->granted_mask | env->replicas[turn->partition].lost;
     if ((unsigned)__builtin_popcount(granted) + 1 == count) {
@@ -435,7 +435,7 @@ static void store_checksums(struct scrub *scrub, unsigned replica, struct messag
     sums.slots =
         memcpy(mem_resize((void *)scrub->checksums[replica].slots, size), sums.slots, size);
     scrub->checksums[replica] = sums;
-    scrub->responded_mask |= 1U << replica;
+    mask_add(&scrub->responded_mask, replica);
 }
 
 /* Evaluate a comparison once all replicas have responded with the same dot set as this node's. */
@@ -498,7 +498,7 @@ static void on_response(struct pending_request *request, uint16_t from,
         return;
     }
     store_checksums(scrub, (unsigned)replica, response->scrub_response.checksums);
-    scrub->responded_mask |= 1U << self;
+    mask_add(&scrub->responded_mask, (unsigned)self);
     scrub->has_equal_dots &= response->scrub_response.digest == scrub->digest;
     scrub->latest_ms =
         MAX(scrub->latest_ms, latest_wall_ms(scrub, response->scrub_response.wall_ms));

@@ -176,7 +176,7 @@ static void ask_about(struct set_aside *aside, uint16_t index)
     partition->is_scanning = false;
     for (unsigned i = 0; i < list->count; i++) {
         if ((int)i != list->self && (request.scrub.is_final || holds(aside, index))) {
-            partition->awaited |= 1U << i;
+            mask_add(&partition->awaited, i);
             aside->awaited_count++;
             send_message(env, list->members[i], &request);
         }
@@ -260,14 +260,14 @@ static void on_response(struct pending_request *request, uint16_t from,
     uint16_t index = response->partition;
     int replica = index < aside->next ? replica_index(aside->env, index, from) : -1;
 
-    if (replica < 0 || (aside->partitions[index].awaited >> replica & 1) == 0) {
+    if (replica < 0 || !mask_has(aside->partitions[index].awaited, (unsigned)replica)) {
         return;
     }
     if (response->scrub_response.reason != 0 || response->scrub_response.vector == NULL) {
         start_over(aside);
         return;
     }
-    aside->partitions[index].awaited &= ~(1U << replica);
+    mask_remove(&aside->partitions[index].awaited, (unsigned)replica);
     aside->awaited_count--;
     if (!replica_is_joining(aside->env, index, (unsigned)replica)) { /* It would be no source. */
         note_copies(aside, index, &response->scrub_response);

@@ -2,6 +2,7 @@
 #include "quorum/scrub/verdict.h"
 
 #include "base/hash.h"
+#include "quorum/record/replicas.h"
 
 static uint64_t sum_of(const struct verdicts *verdicts, unsigned replica, uint32_t slot,
                        bool persistent_only)
@@ -22,7 +23,9 @@ static uint32_t differing_from(const struct verdicts *verdicts, unsigned replica
     uint32_t others = 0;
 
     for (unsigned i = 0; i < verdicts->count; i++) {
-        others |= (uint32_t)(sum_of(verdicts, i, slot, persistent_only) != sum) << i;
+        if (sum_of(verdicts, i, slot, persistent_only) != sum) {
+            mask_add(&others, i);
+        }
     }
     return others;
 }
@@ -127,7 +130,7 @@ enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot,
             }
         }
     }
-    ASSERT((differing_mask >> verdicts->largest & 1) == 0);
+    ASSERT(!mask_has(differing_mask, verdicts->largest));
     verdicts->differing_mask |= differing_mask;
     if (differing_mask != 0) {
         return VERDICT_DIFFERS;
@@ -158,7 +161,7 @@ unsigned verdicts_first_to_rebuild(const struct verdicts *verdicts)
 
     ASSERT(verdicts_has_no_majority(verdicts));
     for (unsigned i = 0; i < verdicts->count; i++) {
-        if ((verdicts->differing_mask >> i & 1) != 0 &&
+        if (mask_has(verdicts->differing_mask, i) &&
             verdicts->checksums[i].keys <= verdicts->checksums[first].keys) {
             first = i;
         }

@@ -1,6 +1,8 @@
 /* quorum/vnode/dotlog.c - the dot log and the reference counts of its segments. */
 #include "quorum/vnode/dotlog.h"
 
+#include "quorum/record/replicas.h"
+
 #include <string.h>
 
 enum {
@@ -178,7 +180,7 @@ static bool dotlog_covered(struct dotlog *log, const struct dotset *const *vecto
         unsigned at = (log->keeper + i) % vectors_count;
         if (!dotset_has(vectors[at], dot)) {
             log->keeper = at;
-            log->keepers |= 1U << at;
+            mask_add(&log->keepers, at);
             return false;
         }
     }

@@ -138,7 +138,7 @@ unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
     needed = MAX(needed, (unsigned)MIN(MAX(old->r, old->w), old->count - lost));
     ASSERT(needed <= old->count);
     if (placement_is_old_replica(env, partition)) {
-        uint32_t self = 1U << env->replicas[partition].self;
+        uint32_t self = mask_of((unsigned)env->replicas[partition].self);
         needed =
             MAX(needed - 1, (unsigned)(placement_regional_sources(env, partition, self, 0) != 0));
     }
@@ -251,7 +251,7 @@ bool handoff_state_confirm(struct vnodes *vnodes, uint16_t partition, unsigned r
 
     ASSERT(replica < replicas->count);
     ASSERT(state->keeps);
-    state->holders |= (uint16_t)(1U << replica);
+    state->holders |= (uint16_t)mask_of(replica);
     return state->holders == (replicas->new | replicas->old);
 }
 

@@ -298,7 +298,8 @@ void health_note_peer_rebuilding(struct health *health, uint16_t partition, uint
     int replica = peer_replica_index(health, partition, member);
 
     if (replica >= 0) {
-        vnode_set_peers_rebuilding(&health->vnodes->partitions[partition], 1U << replica, true);
+        vnode_set_peers_rebuilding(&health->vnodes->partitions[partition],
+                                   mask_of((unsigned)replica), true);
     }
 }
 
@@ -364,9 +365,9 @@ void health_note_peer_gap(struct health *health, uint16_t partition, uint16_t me
     int replica = peer_replica_index(health, partition, member);
 
     if (replica >= 0 && on) {
-        health->partitions[partition].peer_gaps |= 1U << replica;
+        mask_add(&health->partitions[partition].peer_gaps, (unsigned)replica);
     } else if (replica >= 0) {
-        health->partitions[partition].peer_gaps &= ~(1U << replica);
+        mask_remove(&health->partitions[partition].peer_gaps, (unsigned)replica);
     }
 }
 

@@ -72,9 +72,9 @@ void readiness_update(struct readiness *readiness, uint16_t index)
         }
         if (partition->report_valid[i] &&
             dotset_covers(&partition->vector, &partition->reports[i])) {
-            state->covered |= 1U << i;
+            mask_add(&state->covered, i);
         }
-        covers_all = covers_all && (state->covered >> i & 1) != 0;
+        covers_all = covers_all && mask_has(state->covered, i);
     }
     state->behind = !covers_all || !vnode_is_served(readiness->vnodes, index);
 }

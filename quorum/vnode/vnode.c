@@ -3,6 +3,7 @@
 #include "quorum/vnode/vnode.h"
 
 #include "base/mutant.h"
+#include "quorum/record/replicas.h"
 
 #include <string.h>
 
@@ -224,7 +225,7 @@ bool vnode_set_report(struct vnode *vnode, unsigned replica, const struct dotset
         !vnode->report_valid[replica] || dotset_covers(vector, &vnode->reports[replica]);
     dotset_copy(&vnode->reports[replica], vector);
     vnode->report_valid[replica] = vnode->has_new_report = true;
-    vnode->reports_changed |= 1U << replica;
+    mask_add(&vnode->reports_changed, replica);
     vnode->tombstones_due = true;
     return has_grown;
 }
@@ -320,7 +321,10 @@ static uint32_t take_changed_reports(struct vnode *vnode, unsigned replicas_coun
 
     for (unsigned i = 0; i < replicas_count; i++) {
         if (i != self) {
-            changed |= (vnode->reports_changed >> i & 1) << count++;
+            if (mask_has(vnode->reports_changed, i)) {
+                mask_add(&changed, count);
+            }
+            count++;
         }
     }
     vnode->reports_changed = 0;
@@ -521,21 +525,29 @@ void vnode_report_again(struct vnode *vnode, unsigned replica)
 
 bool vnode_set_peer_behind(struct vnode *vnode, unsigned replica, bool behind)
 {
-    uint32_t bit = 1U << replica, before = vnode->peers_behind;
-
     ASSERT(replica < VNODE_REPLICAS_MAX);
-    vnode->peers_behind = behind ? before | bit : before & ~bit;
-    return !behind && (before & bit) != 0;
+    bool was_behind = mask_has(vnode->peers_behind, replica);
+
+    if (behind) {
+        mask_add(&vnode->peers_behind, replica);
+    } else {
+        mask_remove(&vnode->peers_behind, replica);
+    }
+    return was_behind && !behind;
 }
 
 bool vnode_set_peer_excluded(struct vnode *vnode, unsigned replica, bool excluded)
 {
-    uint32_t bit = 1U << replica, before = vnode->peers_excluded;
-
     ASSERT(replica < VNODE_REPLICAS_MAX);
-    vnode->peers_excluded = excluded ? before | bit : before & ~bit;
+    bool was_excluded = mask_has(vnode->peers_excluded, replica);
+
+    if (excluded) {
+        mask_add(&vnode->peers_excluded, replica);
+    } else {
+        mask_remove(&vnode->peers_excluded, replica);
+    }
     vnode->peers_rebuilding &= vnode->peers_excluded;
-    return !excluded && (before & bit) != 0;
+    return was_excluded && !excluded;
 }
 
 void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool rebuilding)

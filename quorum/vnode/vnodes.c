@@ -493,14 +493,14 @@ bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned 
         return !vnode_is_excluded(vnodes, partition);
     }
     return member_is_live(env, member) &&
-           (vnodes->partitions[partition].peers_excluded >> replica & 1) == 0;
+           !mask_has(vnodes->partitions[partition].peers_excluded, replica);
 }
 
 bool replica_is_current(const struct vnodes *vnodes, uint16_t partition, unsigned replica)
 {
     bool is_behind = (int)replica == vnodes->env->replicas[partition].self
                          ? vnode_is_catching_up(vnodes, partition)
-                         : (vnodes->partitions[partition].peers_behind >> replica & 1) != 0;
+                         : mask_has(vnodes->partitions[partition].peers_behind, replica);
 
     return replica_is_ready(vnodes, partition, replica) && !is_behind;
 }
@@ -575,9 +575,10 @@ static uint32_t ready_replicas(const struct vnodes *vnodes, uint16_t partition, 
 
     ASSERT(list->count > 0);
     for (unsigned i = 0; i < list->count; i++) {
-        mask |= (uint32_t)(replica_is_ready(vnodes, partition, i) ||
-                           (with_suspects && env->members[list->members[i]].silent))
-                << i;
+        if (replica_is_ready(vnodes, partition, i) ||
+            (with_suspects && env->members[list->members[i]].silent)) {
+            mask_add(&mask, i);
+        }
     }
     return mask;
 }
@@ -636,7 +637,9 @@ bool vnode_has_space(const struct vnodes *vnodes, uint16_t partition, enum disk_
     uint32_t roomy = 0;
 
     for (unsigned i = 0; i < list->count; i++) {
-        roomy |= (uint32_t)(env->members[list->members[i]].disk_space <= fullest) << i;
+        if (env->members[list->members[i]].disk_space <= fullest) {
+            mask_add(&roomy, i);
+        }
     }
     return replica_count(roomy) == list->count ||
            tally_is_met(default_quorum(env, partition),
