@@ -144,12 +144,14 @@ static int report_corrupt_keys(const struct request *request, uint64_t count)
     return EXIT_KEYS_REPORTED;
 }
 
-/* Return the exit status of a subcommand whose data has these gaps, after printing them. */
-static int report_gaps(const struct request *request, uint64_t corrupt_keys, struct value_gaps gaps)
+/* Return the exit status of a subcommand whose data has these omissions, after printing them. */
+static int report_omissions(const struct request *request, uint64_t corrupt_keys,
+                            struct value_omissions omissions)
 {
     int status = report_corrupt_keys(request, corrupt_keys);
 
-    return value_gaps_report(request->cluster.subcommand, gaps) ? EXIT_KEYS_REPORTED : status;
+    return value_omissions_report(request->cluster.subcommand, omissions) ? EXIT_KEYS_REPORTED
+                                                                          : status;
 }
 
 /* Return true if a file begins like an RDB file, or cannot be read. */
@@ -264,13 +266,14 @@ int backup_main(int count, char **arguments)
         is_ok = check_export_path("backup", options.export_path) && backup_run(&options);
     }
     if (request.verifies) {
-        result.gaps = findings.gaps;
+        result.omissions = findings.omissions;
     }
     if (findings.has_damage) {
         report_damage(&request);
     }
     request_close(&request);
-    return is_ok ? report_gaps(&request, findings.corrupt_keys + result.corrupt_keys, result.gaps)
+    return is_ok ? report_omissions(&request, findings.corrupt_keys + result.corrupt_keys,
+                                    result.omissions)
                  : 1;
 }
 
@@ -328,8 +331,8 @@ static int restore(struct request *request, const struct restore_options *option
         request->has_losses = report_losses(point);
         print_unrestored(request, options, &result);
         /* A restore of a part may not have read the marker's partition. */
-        result.gaps.has_marker |= !options->omits_keys && restore_point_is_unfinished(point);
-        status = report_gaps(request, result.corrupt_keys, result.gaps);
+        result.omissions.has_marker |= !options->omits_keys && restore_point_is_unfinished(point);
+        status = report_omissions(request, result.corrupt_keys, result.omissions);
         if (result.has_failures) {
             status = EXIT_KEYS_REPORTED;
         }
@@ -498,5 +501,5 @@ int export_main(int count, char **arguments)
                is_for_valkey ? "Valkey 9 or later"
                              : "Redis 7.4 or later; for Valkey 9, use --format valkey");
     }
-    return report_gaps(&request, result.corrupt_keys, result.gaps);
+    return report_omissions(&request, result.corrupt_keys, result.omissions);
 }

@@ -485,7 +485,7 @@ static bool finish_writes(struct undo *undo)
 static bool is_complete(const struct undo *undo)
 {
     return undo->lacking_count == 0 && undo->different_count == 0 &&
-           undo->values.corrupt_keys == 0 && undo->values.gaps.siblings_count == 0 &&
+           undo->values.corrupt_keys == 0 && undo->values.omissions.siblings_count == 0 &&
            loader_failures_count(undo->loader) == 0;
 }
 
@@ -669,13 +669,13 @@ static int report(const struct undo *undo)
                            "repeat the command with `%08" PRIx32 "`, or restore from a backup",
                            undo->flush->id);
     }
-    if (undo->values.gaps.has_marker) {
+    if (undo->values.omissions.has_marker) {
         (void)flags_refuse("undo-flush",
                            "a restore into the cluster had not finished at the flush, so keys may "
                            "be missing; repeat that restore with `--keep`");
     }
     bool may_lack_keys =
-        undo->flush->may_lack_parts || undo->has_overtaken || undo->values.gaps.has_marker;
+        undo->flush->may_lack_parts || undo->has_overtaken || undo->values.omissions.has_marker;
     return is_complete(undo) && !may_lack_keys ? 0 : 3;
 }
 

@@ -276,6 +276,6 @@ bool keyspace_partition_behind(struct keyspace *keyspace, uint16_t partition)
 bool keyspace_partition_damaged(const struct keyspace *keyspace, uint16_t partition)
 {
     ASSERT(partition < keyspace->env.options.partitions_count);
-    return health_any_has_gap(&keyspace->vnode.health, partition) ||
+    return health_any_has_unreadable_range(&keyspace->vnode.health, partition) ||
            transfer_is_blocked(&keyspace->transfers, partition);
 }

@@ -188,7 +188,7 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
     capacity_on_stats(&node->capacity);
     member_health_on_stats(&node->health);
     disk_space_on_stats(&node->disk_space, member_health_stops_writes(&node->health));
-    startup_report_gaps(node);
+    startup_report_corrupt_file(node);
     if (stats->storage.has_corrupt_file && node->env.state == NODE_SERVING) {
         keyspace_on_corrupt_file(node->env.keyspace, node->env.now);
     }

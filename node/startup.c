@@ -433,17 +433,17 @@ static struct bytes key_after(struct arena *arena, const struct event_disk_scan 
 
 /* Handle keys of the current column family that a corrupt file hides. Only the metadata is
  * indispensable. Anti-entropy delivers the writes of lost hints. */
-static void on_gap(struct node *node)
+static void on_unreadable_range(struct node *node)
 {
     node->startup.has_corrupt_file = true;
     if (node->env.state == NODE_LOADING_META) {
         report_corruption(node, "a table file");
     } else if (node->env.state == NODE_LOADING_LOG) {
-        durability_on_log_gap(&node->durability);
+        durability_on_unreadable_log(&node->durability);
     }
 }
 
-void startup_report_gaps(struct node *node)
+void startup_report_corrupt_file(struct node *node)
 {
     struct node_env *env = &node->env;
 
@@ -465,9 +465,9 @@ void startup_on_scan(struct node *node, const struct event_disk_scan *page)
     ASSERT(page->id == node->startup.scan_id);
     size_t records_count = page->entries_count;
     if (page->err == ERR_CORRUPT) {
-        on_gap(node);
+        on_unreadable_range(node);
         if (page->more && records_count > 0) {
-            records_count--; /* The last entry is the end of the gap. */
+            records_count--; /* The last entry is the end of the unreadable range. */
         }
     } else if (page->err != OK) {
         node_env_fatal(env, "the store in %s cannot be read: %s", env->options.data_dir,

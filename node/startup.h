@@ -27,6 +27,6 @@ bool startup_is_loading(const struct node *node);
 /* Load one page of records, and request the next page or finish loading. */
 void startup_on_scan(struct node *node, const struct event_disk_scan *page);
 /* Once the node serves, report a corrupt file that the start has met. Call this periodically. */
-void startup_report_gaps(struct node *node);
+void startup_report_corrupt_file(struct node *node);
 /* Handle EVENT_DURABLE: begin the bootstrap once the node's identity is durable. */
 void startup_on_durable(struct node *node, uint64_t sequence);

@@ -399,13 +399,13 @@ static bool find_selected(rocksdb_iterator_t *iterator, struct prefix_filter *fi
     return false;
 }
 
-/* Finding the end of a gap.
+/* Finding the end of an unreadable range.
  *
  * An iterator cannot step over a corrupt block, and RocksDB does not tell which keys the block
  * holds. But a seek fails only if it needs that block, so a search finds the first position after
  * it. The position of a key is its first eight bytes, which in STORAGE_DATA include its hash. */
 
-enum { GAP_END_SIZE = 32 };
+enum { UNREADABLE_END_SIZE = 32 };
 
 static uint64_t position_of(struct bytes key)
 {
@@ -433,17 +433,19 @@ static bool can_seek(struct rocks *rocks, struct storage_range range,
     return has_succeeded;
 }
 
-/* Add the end of the gap that follows the scanned entries, using at most 128 seeks. Return false if
- * the gap reaches the end of the range. */
-static bool scanned_add_gap_end(struct scanned *scanned, struct arena *arena, struct rocks *rocks,
-                                const struct storage_range *range, rocksdb_readoptions_t *options)
+/* Add the end of the unreadable range that follows the scanned entries, using at most 128 seeks.
+ * Return false if it reaches the end of `range`. */
+static bool scanned_add_unreadable_end(struct scanned *scanned, struct arena *arena,
+                                       struct rocks *rocks, const struct storage_range *range,
+                                       rocksdb_readoptions_t *options)
 {
     struct bytes last = scanned->count > 0 ? scanned->entries[scanned->count - 1].key : range->from;
     uint64_t limit = range->to.size > 0 ? position_of(range->to) : UINT64_MAX;
     uint64_t inside = position_of(last), after = limit;
-    uint8_t end[GAP_END_SIZE];
+    uint8_t end[UNREADABLE_END_SIZE];
 
-    /* The steps begin small, so that they seldom pass over readable keys into another gap. */
+    /* The steps begin small, so that they seldom pass over readable keys into another unreadable
+     * range. */
     for (uint64_t step = 1; after - inside > 1; step *= 2) {
         step = MIN(step, (after - inside) / 2);
         if (can_seek(rocks, *range, options, inside + step)) {
@@ -499,8 +501,10 @@ static enum err scan_locked(struct rocks *rocks, const struct storage_range *ran
     rocksdb_perfcontext_destroy(context);
     enum err err = status == NULL ? OK : rocks_failure_on_read(&rocks->failures, "scan", status);
     if (err == ERR_CORRUPT) {
-        /* The key of an unreadable payload is a gap by itself, and is the last entry already. */
-        scanned->more = lacks_payload || scanned_add_gap_end(scanned, arena, rocks, range, options);
+        /* The key of an unreadable payload is an unreadable range by itself, and is the last entry
+         * already. */
+        scanned->more =
+            lacks_payload || scanned_add_unreadable_end(scanned, arena, rocks, range, options);
     } else if (err != OK) {
         *scanned = (struct scanned){0};
     }

@@ -147,10 +147,10 @@ MUST_CHECK enum err storage_sync(struct storage *storage);
 /* Read a range in key order, copying the entries into `arena`. Set *more if the range has further
  * entries. Return OK, ERR_IO or ERR_CORRUPT; an error never appears as a short result.
  *
- * ERR_CORRUPT means that the scan has reached a gap: a range of keys that it cannot read. The
- * entries are then those before the gap. If *more is set, one further entry follows, which is not a
- * record. Its key is the end of the gap, after which another scan can continue. Otherwise the gap
- * may reach the end of the range. After ERR_IO, there are no entries. */
+ * ERR_CORRUPT means that the scan has reached an unreadable range of keys. The entries are then
+ * those before it. If *more is set, one further entry follows, which is not a record. Its key is
+ * the end of the unreadable range, after which another scan can continue. Otherwise the unreadable
+ * range may reach the end of `range`. After ERR_IO, there are no entries. */
 MUST_CHECK enum err storage_scan(struct storage *storage, const struct storage_range *range,
                                  struct arena *arena, struct storage_entry **entries,
                                  size_t *entries_count, bool *more);

@@ -26,7 +26,8 @@ struct backup_options {
     int64_t every_ms;        /* The period of the snapshots, or 0 for one snapshot. */
     int64_t retain_ms;       /* For how long the past stays restorable, or 0 to delete nothing. */
     const char *export_path; /* If not NULL, each snapshot is also exported to this file. */
-    /* Receives `gaps` and `corrupt_keys` of each snapshot. Only an export finds corrupt keys. */
+    /* Receives `omissions` and `corrupt_keys` of each snapshot. Only an export finds corrupt keys.
+     */
     struct dump_result *result;
 };
 

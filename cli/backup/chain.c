@@ -55,9 +55,10 @@ struct file {
 
 /* The position in the segments that one layer has in the current partition. */
 struct cursor {
-    size_t at, end; /* Indexes in the plan. */
-    bool is_open;   /* The segment `at` has been fetched. */
-    bool has_gap;   /* A gap precedes the key, or the end if the key is empty. */
+    size_t at, end;          /* Indexes in the plan. */
+    bool is_open;            /* The segment `at` has been fetched. */
+    bool follows_unreadable; /* An unreadable range precedes the key, or the end if the key is
+                                empty. */
     struct bytes frames, frame;
     struct buf head;    /* The first bytes of the frame's contents. */
     uint64_t tail_size; /* The other bytes. */
@@ -69,14 +70,15 @@ struct chain_pass {
     const struct chain *chain;
     enum manifest_stream stream;
     const bool *partitions;
-    struct chain_losses *losses; /* NULL if a gap is a failure. */
+    struct chain_losses *losses; /* NULL if an unreadable range is a failure. */
     struct segment *plan;        /* The segments to read, in order. */
     size_t plan_count, begun_count, prefetched_count;
     struct map files;
     size_t memory_size, heads_size;
     struct cursor **heap; /* A binary min-heap by key, and then from the newest layer on. */
     size_t heap_count;
-    size_t gap_end; /* The lowest `end` of the cursors that have a gap, or SIZE_MAX. */
+    size_t unreadable_end; /* The lowest `end` of the cursors that have an unreadable range, or
+                              SIZE_MAX. */
     struct buf last_key;
     bool has_failed;
     struct frame_codec codec;
@@ -458,14 +460,15 @@ struct chain_pass *chain_pass_new(const struct chain *chain, enum manifest_strea
 }
 
 /* Record that the records of `databases` are unknown from the slot `first` to the slot `last`. */
-static void add_gap(struct chain_pass *pass, uint32_t first, uint32_t last, uint32_t databases)
+static void add_unreadable_range(struct chain_pass *pass, uint32_t first, uint32_t last,
+                                 uint32_t databases)
 {
     for (uint32_t slot = first; slot <= last; slot++) {
         pass->losses->databases[pass->stream][slot] |= databases;
     }
 }
 
-void chain_pass_skip_gaps(struct chain_pass *pass, struct chain_losses *losses)
+void chain_pass_skip_unreadable(struct chain_pass *pass, struct chain_losses *losses)
 {
     const struct chain *chain = pass->chain;
     uint32_t count = chain->top.partitions_count;
@@ -474,8 +477,8 @@ void chain_pass_skip_gaps(struct chain_pass *pass, struct chain_losses *losses)
     pass->losses = losses;
     for (uint32_t p = 0; chain->lacks_base && p < count; p++) {
         if (pass->partitions == NULL || pass->partitions[p]) {
-            add_gap(pass, slot_partition_first(p, count), slot_partition_first(p + 1, count) - 1U,
-                    ~chain->hidden[p]);
+            add_unreadable_range(pass, slot_partition_first(p, count),
+                                 slot_partition_first(p + 1, count) - 1U, ~chain->hidden[p]);
         }
     }
 }
@@ -594,8 +597,8 @@ static bool cursor_take_entry(struct chain_pass *pass, struct cursor *cursor)
            bytes_compare(cursor->key, buf_bytes(&pass->last_key)) >= 0;
 }
 
-/* Record the gap between the last key of the pass and the key of a cursor. */
-static void cursor_add_gap(struct chain_pass *pass, const struct cursor *cursor)
+/* Record the unreadable range between the last key of the pass and the key of a cursor. */
+static void cursor_add_unreadable_range(struct chain_pass *pass, const struct cursor *cursor)
 {
     const struct segment *segment = &pass->plan[cursor->end - 1];
     uint32_t count = pass->chain->top.partitions_count;
@@ -607,28 +610,28 @@ static void cursor_add_gap(struct chain_pass *pass, const struct cursor *cursor)
         pass->has_failed = true;
         return;
     }
-    add_gap(pass,
-            pass->last_key.size > 0 ? MAX(first, key_slot(buf_bytes(&pass->last_key))) : first,
-            cursor->key.size > 0 ? key_slot(cursor->key)
-                                 : slot_partition_first(partition + 1, count) - 1U,
-            ~segment->hidden & (has_internal ? UINT32_MAX : (1U << QUORUM_DATABASES) - 1));
+    add_unreadable_range(
+        pass, pass->last_key.size > 0 ? MAX(first, key_slot(buf_bytes(&pass->last_key))) : first,
+        cursor->key.size > 0 ? key_slot(cursor->key)
+                             : slot_partition_first(partition + 1, count) - 1U,
+        ~segment->hidden & (has_internal ? UINT32_MAX : (1U << QUORUM_DATABASES) - 1));
 }
 
 /* Move to the next entry, past any damaged segments. At the end, the key becomes empty. */
 static void cursor_advance(struct chain_pass *pass, struct cursor *cursor)
 {
-    cursor->has_gap = false;
+    cursor->follows_unreadable = false;
     while (cursor->at < cursor->end && !pass->has_failed) {
         const struct segment *segment = &pass->plan[cursor->at];
         if (!cursor->is_open) {
             cursor->is_open = open_segment(pass, segment, &cursor->frames);
-            cursor->has_gap |= !cursor->is_open;
+            cursor->follows_unreadable |= !cursor->is_open;
         }
         if (cursor->is_open && cursor->frames.size + reader_left(&cursor->in) > 0) {
             if (cursor_take_entry(pass, cursor)) {
                 break;
             }
-            cursor->has_gap = true;
+            cursor->follows_unreadable = true;
             (void)note_damage(pass, segment, pass->has_failed ? NULL : "is malformed");
         }
         close_segment(pass, segment);
@@ -639,8 +642,8 @@ static void cursor_advance(struct chain_pass *pass, struct cursor *cursor)
     if (!cursor->is_open) {
         cursor->key = (struct bytes){0};
     }
-    if (cursor->has_gap) {
-        cursor_add_gap(pass, cursor);
+    if (cursor->follows_unreadable) {
+        cursor_add_unreadable_range(pass, cursor);
     }
 }
 
@@ -691,12 +694,12 @@ static void sift_down(struct chain_pass *pass, size_t at)
     }
 }
 
-static void find_newest_gap(struct chain_pass *pass)
+static void find_newest_unreadable(struct chain_pass *pass)
 {
-    pass->gap_end = SIZE_MAX;
+    pass->unreadable_end = SIZE_MAX;
     for (size_t i = 0; i < pass->heap_count; i++) {
-        if (pass->heap[i]->has_gap) {
-            pass->gap_end = MIN(pass->gap_end, pass->heap[i]->end);
+        if (pass->heap[i]->follows_unreadable) {
+            pass->unreadable_end = MIN(pass->unreadable_end, pass->heap[i]->end);
         }
     }
 }
@@ -726,7 +729,7 @@ static void begin_partition(struct chain_pass *pass)
     for (size_t i = pass->heap_count; i-- > 0;) {
         sift_down(pass, i);
     }
-    find_newest_gap(pass);
+    find_newest_unreadable(pass);
 }
 
 /* Return the cursor of the newest layer that has the next key, or NULL. */
@@ -734,10 +737,10 @@ static const struct cursor *next_key(struct chain_pass *pass)
 {
     while (!pass->has_failed && has_key(pass) &&
            bytes_equal(pass->heap[0]->key, buf_bytes(&pass->last_key))) {
-        bool had_gap = pass->heap[0]->has_gap;
+        bool followed_unreadable = pass->heap[0]->follows_unreadable;
         cursor_advance(pass, pass->heap[0]);
-        if (pass->heap[0]->has_gap != had_gap) {
-            find_newest_gap(pass);
+        if (pass->heap[0]->follows_unreadable != followed_unreadable) {
+            find_newest_unreadable(pass);
         }
         sift_down(pass, 0);
     }
@@ -778,7 +781,7 @@ bool chain_pass_next(struct chain_pass *pass, struct bytes *key, struct object *
         uint8_t database = key_database(cursor->key);
         bool is_deleted =
             cursor->record.size == 0 && (cursor->tail_size == 0 || reader_left(&cursor->in) > 0);
-        if (is_deleted || cursor->end > pass->gap_end ||
+        if (is_deleted || cursor->end > pass->unreadable_end ||
             (database < QUORUM_DATABASES && (segment->hidden >> database & 1) != 0)) {
             continue;
         }
@@ -790,7 +793,7 @@ bool chain_pass_next(struct chain_pass *pass, struct bytes *key, struct object *
             return true;
         }
         (void)note_damage(pass, segment, pass->has_failed ? NULL : "is malformed");
-        cursor_add_gap(pass, cursor);
+        cursor_add_unreadable_range(pass, cursor);
     }
     return false;
 }

@@ -6,9 +6,10 @@
  * long chain exceed 256 MB. Of a file that is not encrypted, only the range with those segments
  * is fetched.
  *
- * A damaged segment leaves a gap between two keys of its layer. The layer may have changed or
- * deleted any key in the gap, so the records of older layers are unusable there, and those of newer
- * layers are not affected. A function that fails prints the reason, and each damaged file once. */
+ * A damaged segment leaves an unreadable range between two keys of its layer. The layer may have
+ * changed or deleted any key in the unreadable range, so the records of older layers are unusable
+ * there, and those of newer layers are not affected. A function that fails prints the reason, and
+ * each damaged file once. */
 #pragma once
 
 #include "cli/backup/manifest.h"
@@ -30,7 +31,7 @@ struct chain_losses {
  * borrowed. Return NULL if one is missing or cannot be read. */
 struct chain *chain_new(const struct layers *layers, const struct layer *top, uint64_t depth);
 /* Set `*out` like chain_new for all layers, but end the chain above a manifest that is missing or
- * damaged, unless it is that of `top`. A pass treats the rest as a gap. */
+ * damaged, unless it is that of `top`. A pass treats the rest as an unreadable range. */
 MUST_CHECK enum location_result chain_new_partial(const struct layers *layers,
                                                   const struct layer *top, struct chain **out);
 /* Free a chain, after its passes. NULL is allowed. */
@@ -48,10 +49,11 @@ bool chain_has_damage(const struct chain *chain, const struct layer *layer);
  * all of them. */
 struct chain_pass *chain_pass_new(const struct chain *chain, enum manifest_stream stream,
                                   const bool *partitions);
-/* Let a pass that has not begun skip the gaps instead of failing, and add each to `losses`, which
- * is borrowed, before it returns a later key. A file that cannot be fetched still fails the pass.
+/* Let a pass that has not begun skip the unreadable ranges instead of failing, and add each to
+ * `losses`, which is borrowed, before it returns a later key. A file that cannot be fetched still
+ * fails the pass.
  */
-void chain_pass_skip_gaps(struct chain_pass *pass, struct chain_losses *losses);
+void chain_pass_skip_unreadable(struct chain_pass *pass, struct chain_losses *losses);
 /* Free a pass. Return false if it has failed. */
 MUST_CHECK bool chain_pass_free(struct chain_pass *pass);
 /* Read the next record in the order of the stored keys. The key passes key_has_slot, and both are

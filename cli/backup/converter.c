@@ -68,23 +68,23 @@ void value_report(const char *subcommand, struct progress *progress, uint64_t da
     fprintf(stderr, "%s\": %s\n", key.size > QUOTED_SIZE_MAX ? "..." : "", text);
 }
 
-bool value_gaps_report(const char *subcommand, struct value_gaps gaps)
+bool value_omissions_report(const char *subcommand, struct value_omissions omissions)
 {
     (void)fflush(stdout);
-    if (gaps.siblings_count > 0) {
+    if (omissions.siblings_count > 0) {
         fprintf(stderr,
                 "ringfort %s: the older siblings of %" PRIu64
                 " keys were left out, as listed above\n",
-                subcommand, gaps.siblings_count);
+                subcommand, omissions.siblings_count);
     }
-    if (gaps.has_marker) {
+    if (omissions.has_marker) {
         fprintf(stderr,
                 "ringfort %s: a restore into the cluster had not finished when the snapshot was "
                 "taken, so keys may be missing; finish it, or accept the cluster as it is with "
                 "`DEL " RESTORE_MARKER_KEY "`, and use a later snapshot\n",
                 subcommand);
     }
-    return gaps.siblings_count > 0 || gaps.has_marker;
+    return omissions.siblings_count > 0 || omissions.has_marker;
 }
 
 static void report(const struct converter *converter, const struct key_parts *key, const char *text)
@@ -227,7 +227,7 @@ static bool take_key(struct converter *converter, struct bytes stored_key,
     if (version_is_head(shown)) {
         if (count > 0) {
             report(converter, key, "the older siblings of this collection were left out");
-            converter->options.reader->gaps.siblings_count++;
+            converter->options.reader->omissions.siblings_count++;
         }
         bool has_pages =
             !value_is_elements(shown->type, shown->payload) && page_head_read(&in, &id);
@@ -259,7 +259,7 @@ bool converter_put(struct converter *converter, struct bytes stored_key,
         const struct rdb_record library = {.kind = RDB_RECORD_LIBRARY, .body = item.value.payload};
         return value_reader_take(reader, &(struct value){&library, 1, false});
     }
-    reader->gaps.has_marker |= kind == EXPORT_MARKER;
+    reader->omissions.has_marker |= kind == EXPORT_MARKER;
     if (kind != EXPORT_KEY || (reader->wants != NULL &&
                                !reader->wants(reader->context, item.key.database, item.key.user))) {
         return true;

@@ -18,7 +18,7 @@ struct value {
 };
 
 /* What a copy lacks besides corrupt collections. Each case has been printed. */
-struct value_gaps {
+struct value_omissions {
     uint64_t siblings_count; /* The keys whose older siblings were left out. */
     bool has_marker;         /* A restore into the cluster had not finished. */
 };
@@ -36,7 +36,7 @@ struct value_reader {
     /* The results. */
     uint64_t keys, libraries;
     uint64_t corrupt_keys; /* The collections that were printed and left out. */
-    struct value_gaps gaps;
+    struct value_omissions omissions;
 };
 
 /* All pointers are borrowed. */
@@ -63,8 +63,8 @@ MUST_CHECK bool converter_put(struct converter *converter, struct bytes key,
 MUST_CHECK bool converter_put_head(struct converter *converter, struct bytes key,
                                    const struct version *head);
 
-/* Print what is missing, and return true, if there are gaps. */
-bool value_gaps_report(const char *subcommand, struct value_gaps gaps);
+/* Print what is missing, and return true, if anything is. */
+bool value_omissions_report(const char *subcommand, struct value_omissions omissions);
 /* Clear the progress line, and print a remark about a key. */
 void value_report(const char *subcommand, struct progress *progress, uint64_t database,
                   struct bytes key, const char *text);

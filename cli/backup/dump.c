@@ -67,7 +67,7 @@ static void begin_key(struct dump *dump, unsigned database, struct bytes key, bo
     if (has_siblings) {
         value_report(dump->options->cluster.subcommand, dump->progress, database, key,
                      "only the newest sibling was written, because RDB has one value per key");
-        dump->result->gaps.siblings_count++;
+        dump->result->omissions.siblings_count++;
     }
     if (has_field_ttls) {
         rdb_writer_set_dialect(dump->data, dialect_of(dump));
@@ -115,8 +115,8 @@ bool dump_restore_point(const struct dump_options *options, struct restore_point
     buf_release(&dump.text);
     result->keys = reader.keys;
     result->libraries = reader.libraries;
-    result->gaps.siblings_count += reader.gaps.siblings_count;
-    result->gaps.has_marker = reader.gaps.has_marker;
+    result->omissions.siblings_count += reader.omissions.siblings_count;
+    result->omissions.has_marker = reader.omissions.has_marker;
     result->corrupt_keys = reader.corrupt_keys;
     return close_file(&dump, is_read);
 }
@@ -169,7 +169,7 @@ static bool visit(void *context, struct bytes key, const struct object *object)
         rdb_writer_put_library(dump->data, item.value.payload);
         dump->result->libraries++;
     }
-    dump->result->gaps.has_marker |= kind == EXPORT_MARKER;
+    dump->result->omissions.has_marker |= kind == EXPORT_MARKER;
     return true;
 }
 
@@ -214,7 +214,7 @@ bool dump_find_marker(struct cluster_snapshot *snapshot, struct dump_result *res
     arena_init(&arena, 1024);
     const struct bytes key = key_encode(&arena, 0, BYTES_LITERAL(RESTORE_MARKER_KEY));
     bool is_read = snapshot_reader_get(reader, &key, 1, &arena, &object);
-    result->gaps.has_marker =
+    result->omissions.has_marker =
         is_read && export_find_value(&object, reader->sources->wall_ms, &arena, &shown);
     cluster_snapshot_print_failure(snapshot, "this snapshot cannot be finished");
     arena_release(&arena);

@@ -16,7 +16,7 @@ struct dump_options {
 
 struct dump_result {
     uint64_t keys, libraries;
-    struct value_gaps gaps;
+    struct value_omissions omissions;
     uint64_t corrupt_keys; /* The corrupt collections, which were left out. */
     uint64_t keys_with_field_ttls;
     int64_t wall_ms; /* When the snapshot was taken, in Unix ms. */
@@ -33,6 +33,6 @@ MUST_CHECK bool dump_snapshot(const struct dump_options *options, struct cluster
  * `is_interrupted` are used, and result->wall_ms is 0. */
 MUST_CHECK bool dump_restore_point(const struct dump_options *options, struct restore_point *point,
                                    struct dump_result *result);
-/* Only set `result->gaps.has_marker`, for a snapshot that has been taken. Return false after
+/* Only set `result->omissions.has_marker`, for a snapshot that has been taken. Return false after
  * printing an error. */
 MUST_CHECK bool dump_find_marker(struct cluster_snapshot *snapshot, struct dump_result *result);

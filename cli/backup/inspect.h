@@ -7,8 +7,8 @@
 #include "cli/backup/restore_point.h"
 
 struct inspect_findings {
-    struct value_gaps gaps; /* Of the snapshot that was decoded. */
-    bool has_damage;        /* A file is damaged or missing. */
+    struct value_omissions omissions; /* Of the snapshot that was decoded. */
+    bool has_damage;                  /* A file is damaged or missing. */
     uint64_t
         corrupt_keys; /* The corrupt collections of the selected snapshot, which are printed. */
 };

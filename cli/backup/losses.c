@@ -16,7 +16,7 @@ static unsigned find_slots(const struct losses *losses, const struct selection *
     unsigned count = 0;
 
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
-        uint32_t databases = losses->gaps.databases[MANIFEST_KEYS][slot] & CLIENT_DATABASES;
+        uint32_t databases = losses->unreadable.databases[MANIFEST_KEYS][slot] & CLIENT_DATABASES;
         is_lost[slot] =
             !selection->skipped_slots[slot] && (databases & ~selection->skipped_databases) != 0;
         count += is_lost[slot];
@@ -24,11 +24,12 @@ static unsigned find_slots(const struct losses *losses, const struct selection *
     return count;
 }
 
-/* Libraries are in an internal database, so a gap there in any slot may have cost one. */
+/* Libraries are in an internal database, so an unreadable range there in any slot may have cost
+ * one. */
 static bool may_lack_libraries(const struct losses *losses, const struct selection *selection)
 {
     for (unsigned slot = 0; slot < SLOTS_COUNT && !selection->skips_libraries; slot++) {
-        if (losses->gaps.databases[MANIFEST_KEYS][slot] > CLIENT_DATABASES) {
+        if (losses->unreadable.databases[MANIFEST_KEYS][slot] > CLIENT_DATABASES) {
             return true;
         }
     }

@@ -7,8 +7,9 @@
 
 /* It starts zeroed. */
 struct losses {
-    struct chain_losses gaps;
-    uint64_t keys; /* Those that were named and left out, because their pages are in a gap. */
+    struct chain_losses unreadable;
+    uint64_t keys; /* Those that were named and left out, because their pages are in an unreadable
+                      range. */
 };
 
 /* Return true if any of the selected data may be lost. */

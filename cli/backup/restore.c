@@ -294,7 +294,7 @@ static bool read_values(struct restore *restore, const char *verb)
     }
     bool is_done = restore_point_read(restore->point, verb, &reader);
     restore->result->corrupt_keys = reader.corrupt_keys;
-    restore->result->gaps = reader.gaps;
+    restore->result->omissions = reader.omissions;
     restore->result->selects_nothing = restore->options->is_part && !restore->options->omits_keys &&
                                        restore->selected_count + reader.corrupt_keys == 0;
     return is_done;

@@ -38,7 +38,7 @@ struct restore_result {
         different_count;  /* The keys that are kept with other values, or that a plan has found. */
     bool selects_nothing; /* The snapshot has no key of the part. */
     bool has_failures;    /* The cluster lacks something, or would. That has been printed. */
-    struct value_gaps gaps;
+    struct value_omissions omissions;
     uint64_t corrupt_keys; /* The collections that were printed and left out. */
 };
 

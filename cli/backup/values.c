@@ -18,7 +18,7 @@ struct values {
     const struct chain *chain;
     const struct selection *selection;
     struct losses *losses;
-    bool lacks_page; /* A page of the current collection is in a gap. */
+    bool lacks_page; /* A page of the current collection is in an unreadable range. */
     const char *verb;
     struct value_reader *reader;
     struct converter *converter;
@@ -70,7 +70,7 @@ static bool get_pages(void *context, const struct bytes *keys, unsigned count, s
             const struct version page = {.kind = VERSION_VALUE, .payload = frame_field(&in)};
             objects[i].versions = arena_copy(arena, &page, sizeof(page));
             objects[i].versions_count = 1;
-        } else if (values->losses->gaps.databases[MANIFEST_PAGES][key_slot(keys[i])] != 0) {
+        } else if (values->losses->unreadable.databases[MANIFEST_PAGES][key_slot(keys[i])] != 0) {
             values->lacks_page = true;
             return false;
         }
@@ -138,7 +138,7 @@ static bool take_waiting_heads(struct values *values)
     struct bytes heads, item;
     bool is_ok = finish_scratch(values, &values->heads, &heads);
 
-    chain_pass_skip_gaps(scan.pass, &values->losses->gaps);
+    chain_pass_skip_unreadable(scan.pass, &values->losses->unreadable);
     scan.has_page = chain_pass_next(scan.pass, &scan.key, &scan.object);
     for (enum err err;
          is_ok && (err = sorter_take(values->sorter, &position, &item)) != ERR_NOT_FOUND;
@@ -199,7 +199,7 @@ static bool take_records(struct values *values)
     (void)selection_find_partitions(values->selection,
                                     chain_manifest(values->chain)->partitions_count, partitions);
     struct chain_pass *pass = chain_pass_new(values->chain, MANIFEST_KEYS, partitions);
-    chain_pass_skip_gaps(pass, &values->losses->gaps);
+    chain_pass_skip_unreadable(pass, &values->losses->unreadable);
     for (struct bytes key; is_ok && chain_pass_next(pass, &key, &object);) {
         if (is_selected(values->selection, key)) {
             is_ok = converter_put(values->converter, key, &object);

@@ -30,7 +30,7 @@ struct item {
     struct arguments own;
 };
 
-struct upload {
+struct value_writer {
     struct loader *loader;
     const struct rdb_record *record; /* With the key that is filled. */
     struct bytes name;               /* The key that will have the value. */
@@ -52,18 +52,18 @@ struct upload {
 
 /* ---- Transactions ---- */
 
-static void fail(struct upload *upload, const char *reason)
+static void fail(struct value_writer *writer, const char *reason)
 {
-    if (reason != NULL && upload->record->type == VALUE_STRING) {
+    if (reason != NULL && writer->record->type == VALUE_STRING) {
         reason =
-            arena_printf(&upload->arena, "a string of %" PRIu64 " bytes needs several writes: %s",
-                         upload->record->decoded_size, reason);
+            arena_printf(&writer->arena, "a string of %" PRIu64 " bytes needs several writes: %s",
+                         writer->record->decoded_size, reason);
     }
-    if (reason != NULL && !upload->has_failed) {
-        loader_report_key(upload->loader, upload->record->database, upload->name, reason);
+    if (reason != NULL && !writer->has_failed) {
+        loader_report_key(writer->loader, writer->record->database, writer->name, reason);
     }
-    upload->has_failed = true;
-    rdb_fail(&upload->input, RDB_MALFORMED); /* The decoder stops. */
+    writer->has_failed = true;
+    rdb_fail(&writer->input, RDB_MALFORMED); /* The decoder stops. */
 }
 
 /* Append the arguments to an array of struct bytes, and return their size in bytes. */
@@ -101,32 +101,32 @@ static size_t fill_batch(struct loader_batch *batch, const struct item *items, s
 }
 
 /* Run the first of `count` items as one transaction, and return how many were applied. */
-static size_t send_part(struct upload *upload, const struct item *items, size_t count)
+static size_t send_part(struct value_writer *writer, const struct item *items, size_t count)
 {
     struct loader_batch batch;
 
     loader_batch_init(&batch);
-    if (upload->must_exist) {
-        loader_batch_add(&batch, (struct bytes[]){BYTES_LITERAL("EXISTS"), upload->record->key}, 2);
+    if (writer->must_exist) {
+        loader_batch_add(&batch, (struct bytes[]){BYTES_LITERAL("EXISTS"), writer->record->key}, 2);
     }
-    count = fill_batch(&batch, items, MIN(count, upload->part_items_max));
+    count = fill_batch(&batch, items, MIN(count, writer->part_items_max));
     batch.is_divisible = count > 1;
-    redisReply *reply = loader_transact(upload->loader, (unsigned)upload->record->database, &batch);
-    bool is_checked = upload->must_exist && reply != NULL && reply->elements == batch.count;
+    redisReply *reply = loader_transact(writer->loader, (unsigned)writer->record->database, &batch);
+    bool is_checked = writer->must_exist && reply != NULL && reply->elements == batch.count;
     /* If the only write of a transaction has failed, the transaction has had no effect. */
     const redisReply *outcome = is_checked && batch.count == 2 ? reply->element[1] : reply;
     if (is_checked && reply->element[0]->type == REDIS_REPLY_INTEGER &&
         reply->element[0]->integer == 0) {
-        fail(upload, "the key was evicted or deleted while its parts were written");
+        fail(writer, "the key was evicted or deleted while its parts were written");
     } else if (outcome != NULL && outcome->type == REDIS_REPLY_ERROR && batch.is_divisible) {
-        upload->part_items_max = count / 2;
+        writer->part_items_max = count / 2;
         count = 0;
     } else if (reply == NULL || redis_reply_error(reply) != NULL) {
-        fail(upload, reply == NULL ? NULL : redis_reply_error(reply));
-    } else if (count == upload->part_items_max) {
-        upload->part_items_max = MIN(count + count / 8 + 1, (size_t)PART_ITEMS_MAX);
+        fail(writer, reply == NULL ? NULL : redis_reply_error(reply));
+    } else if (count == writer->part_items_max) {
+        writer->part_items_max = MIN(count + count / 8 + 1, (size_t)PART_ITEMS_MAX);
     }
-    upload->must_exist |= upload->checks_existence && count > 0;
+    writer->must_exist |= writer->checks_existence && count > 0;
     freeReplyObject(reply);
     loader_batch_release(&batch);
     return count;
@@ -141,20 +141,20 @@ static int item_compare(const void *a, const void *b)
     return (first > second) - (first < second);
 }
 
-static void send_run(struct upload *upload)
+static void send_run(struct value_writer *writer)
 {
-    struct item *items = (void *)upload->run.data;
-    size_t count = upload->run.size / sizeof(*items);
+    struct item *items = (void *)writer->run.data;
+    size_t count = writer->run.size / sizeof(*items);
 
-    if (upload->has_members && count > 0) {
+    if (writer->has_members && count > 0) {
         qsort(items, count, sizeof(*items), item_compare);
     }
-    for (size_t at = 0; at < count && !upload->has_failed;) {
-        at += send_part(upload, items + at, count - at);
+    for (size_t at = 0; at < count && !writer->has_failed;) {
+        at += send_part(writer, items + at, count - at);
     }
-    buf_clear(&upload->run);
-    arena_reset(&upload->arena);
-    upload->run_prefix = NULL;
+    buf_clear(&writer->run);
+    arena_reset(&writer->arena);
+    writer->run_prefix = NULL;
 }
 
 static struct arguments copy_arguments(struct arena *arena, const struct bytes *argv, size_t argc)
@@ -168,83 +168,83 @@ static struct arguments copy_arguments(struct arena *arena, const struct bytes *
 }
 
 /* Copy arguments into the run. */
-static struct arguments keep(struct upload *upload, const struct bytes *argv, size_t argc)
+static struct arguments keep(struct value_writer *writer, const struct bytes *argv, size_t argc)
 {
-    const char *reason = loader_check_arguments(upload->loader, argv, argc);
+    const char *reason = loader_check_arguments(writer->loader, argv, argc);
 
     if (reason != NULL) {
-        fail(upload, reason);
+        fail(writer, reason);
     }
-    return copy_arguments(&upload->arena, argv, argc);
+    return copy_arguments(&writer->arena, argv, argc);
 }
 
 /* ---- The receiver of struct rebuild ---- */
 
 static void set_prefix(void *context, const struct bytes *argv, size_t argc)
 {
-    struct upload *upload = context;
+    struct value_writer *writer = context;
 
-    arena_reset(&upload->prefix_arena);
-    upload->prefix = copy_arguments(&upload->prefix_arena, argv, argc);
-    upload->run_prefix = NULL;
+    arena_reset(&writer->prefix_arena);
+    writer->prefix = copy_arguments(&writer->prefix_arena, argv, argc);
+    writer->run_prefix = NULL;
 }
 
 static void add_item(void *context, const struct rebuild_item *added)
 {
-    struct upload *upload = context;
+    struct value_writer *writer = context;
 
-    if (added->has_prefix && upload->run_prefix == NULL) {
-        const struct arguments prefix = keep(upload, upload->prefix.argv, upload->prefix.argc);
-        upload->run_prefix = arena_copy(&upload->arena, &prefix, sizeof(prefix));
+    if (added->has_prefix && writer->run_prefix == NULL) {
+        const struct arguments prefix = keep(writer, writer->prefix.argv, writer->prefix.argc);
+        writer->run_prefix = arena_copy(&writer->arena, &prefix, sizeof(prefix));
     }
     const struct item item = {.hash = added->member != NULL ? hash_xxh3(*added->member) : 0,
-                              .prefix = added->has_prefix ? upload->run_prefix : NULL,
-                              .own = keep(upload, added->argv, added->argc)};
-    upload->has_members = added->member != NULL;
-    buf_put(&upload->run, &item, sizeof(item));
-    if (upload->run.size + upload->arena.used >= RUN_SIZE_MAX) {
-        send_run(upload);
+                              .prefix = added->has_prefix ? writer->run_prefix : NULL,
+                              .own = keep(writer, added->argv, added->argc)};
+    writer->has_members = added->member != NULL;
+    buf_put(&writer->run, &item, sizeof(item));
+    if (writer->run.size + writer->arena.used >= RUN_SIZE_MAX) {
+        send_run(writer);
     }
 }
 
 static void report_offset(void *context, size_t offset)
 {
-    struct upload *upload = context;
+    struct value_writer *writer = context;
 
-    if (offset >= upload->reported_offset + RDB_FILE_PROGRESS_BYTES) {
-        upload->reported_offset = offset;
-        upload->on_progress(upload->context, offset);
+    if (offset >= writer->reported_offset + RDB_FILE_PROGRESS_BYTES) {
+        writer->reported_offset = offset;
+        writer->on_progress(writer->context, offset);
     }
 }
 
 /* ---- The whole key ---- */
 
-static void send_command(struct upload *upload, const struct bytes *argv, size_t argc)
+static void send_command(struct value_writer *writer, const struct bytes *argv, size_t argc)
 {
-    add_item(upload, &(struct rebuild_item){.argv = argv, .argc = argc});
-    send_run(upload);
+    add_item(writer, &(struct rebuild_item){.argv = argv, .argc = argc});
+    send_run(writer);
 }
 
-static void load_contents(struct upload *upload)
+static void load_contents(struct value_writer *writer)
 {
-    struct rebuild rebuild = {.record = upload->record,
-                              .input = &upload->input,
-                              .arena = &upload->arena,
-                              .value_size_max = loader_value_size_max(upload->loader),
+    struct rebuild rebuild = {.record = writer->record,
+                              .input = &writer->input,
+                              .arena = &writer->arena,
+                              .value_size_max = loader_value_size_max(writer->loader),
                               .set_prefix = set_prefix,
                               .add = add_item,
                               .on_progress = report_offset,
-                              .context = upload};
+                              .context = writer};
     struct arena arena;
 
     arena_init(&arena, 4096);
-    upload->input = (struct rdb_input){.reader = reader_of(upload->record->body),
+    writer->input = (struct rdb_input){.reader = reader_of(writer->record->body),
                                        .arena = &arena,
                                        .size_max = RDB_FILE_STRING_MAX};
-    if (!upload->has_failed && data_type_of(upload->record->type)->rebuild(&rebuild) != RDB_OK) {
-        fail(upload, "the file has changed since it was read");
+    if (!writer->has_failed && data_type_of(writer->record->type)->rebuild(&rebuild) != RDB_OK) {
+        fail(writer, "the file has changed since it was read");
     }
-    send_run(upload);
+    send_run(writer);
     arena_release(&arena);
 }
 
@@ -265,25 +265,25 @@ static bool keep_existing(struct loader *loader, const struct rdb_record *record
 }
 
 /* Give the finished value its name, unless it or all its fields have expired meanwhile. */
-static void rename_key(struct upload *upload)
+static void rename_key(struct value_writer *writer)
 {
-    const struct rdb_record *record = upload->record;
-    bool keeps = loader_existing(upload->loader) == EXISTING_KEPT;
+    const struct rdb_record *record = writer->record;
+    bool keeps = loader_existing(writer->loader) == EXISTING_KEPT;
     const struct bytes argv[] = {bytes_of(keeps ? "RENAMENX" : "RENAME"), record->key,
-                                 upload->name};
+                                 writer->name};
     struct loader_batch batch;
 
     loader_batch_init(&batch);
     loader_batch_add(&batch, argv, ARRAY_COUNT(argv));
-    redisReply *reply = loader_transact(upload->loader, (unsigned)record->database, &batch);
+    redisReply *reply = loader_transact(writer->loader, (unsigned)record->database, &batch);
     if (reply != NULL && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0) {
-        loader_keep_key(upload->loader, (unsigned)record->database, upload->name);
+        loader_keep_key(writer->loader, (unsigned)record->database, writer->name);
     } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
                !(rdb_object_has_field_ttls(record->type_byte) &&
                  strcmp(reply->str, "ERR no such key") == 0) &&
                (record->expiry_ms == 0 ||
-                record->expiry_ms > progress_unix_ms() + loader_clock_lead_ms(upload->loader))) {
-        fail(upload, reply->str);
+                record->expiry_ms > progress_unix_ms() + loader_clock_lead_ms(writer->loader))) {
+        fail(writer, reply->str);
     }
     freeReplyObject(reply);
     loader_batch_release(&batch);
@@ -319,42 +319,42 @@ void large_value_load(struct loader *loader, const struct rdb_record *record,
 
     filled.key = is_renamed ? temporary : record->key;
     const struct bytes delete[] = {BYTES_LITERAL("DEL"), filled.key};
-    struct upload upload = {.loader = loader,
-                            .record = &filled,
-                            .name = record->key,
-                            .part_items_max = PART_ITEMS_MAX,
-                            .on_progress = on_progress,
-                            .context = context};
+    struct value_writer writer = {.loader = loader,
+                                  .record = &filled,
+                                  .name = record->key,
+                                  .part_items_max = PART_ITEMS_MAX,
+                                  .on_progress = on_progress,
+                                  .context = context};
 
     ASSERT(record->kind == RDB_RECORD_KEY);
     ASSERT(record->type != VALUE_STRING || record->decoded_size > 0);
     if (keep_existing(loader, record)) {
         return;
     }
-    arena_init(&upload.arena, 16384);
-    buf_init(&upload.run, SIZE_MAX);
-    arena_init(&upload.prefix_arena, 4096);
+    arena_init(&writer.arena, 16384);
+    buf_init(&writer.run, SIZE_MAX);
+    arena_init(&writer.prefix_arena, 4096);
     /* An old value that nobody uses would make the key count twice against maxmemory. */
     if (loader_existing(loader) == EXISTING_UNUSED) {
-        send_command(&upload, (struct bytes[]){BYTES_LITERAL("DEL"), record->key}, 2);
+        send_command(&writer, (struct bytes[]){BYTES_LITERAL("DEL"), record->key}, 2);
     }
-    upload.checks_existence = !rdb_object_has_field_ttls(record->type_byte) &&
+    writer.checks_existence = !rdb_object_has_field_ttls(record->type_byte) &&
                               !loader_is_quorum_database(loader, record->database);
-    load_contents(&upload);
+    load_contents(&writer);
     if (record->expiry_ms != 0) {
         char digits[RDB_INTEGER_TEXT_SIZE];
         const struct bytes argv[] = {BYTES_LITERAL("PEXPIREAT"), filled.key,
                                      rdb_format_integer(record->expiry_ms, digits)};
-        send_command(&upload, argv, ARRAY_COUNT(argv));
+        send_command(&writer, argv, ARRAY_COUNT(argv));
     }
-    if (is_renamed && !upload.has_failed) {
-        rename_key(&upload);
+    if (is_renamed && !writer.has_failed) {
+        rename_key(&writer);
     }
-    if (is_renamed || upload.has_failed) {
+    if (is_renamed || writer.has_failed) {
         freeReplyObject(
             loader_call(loader, (unsigned)record->database, delete, ARRAY_COUNT(delete)));
     }
-    arena_release(&upload.prefix_arena);
-    buf_release(&upload.run);
-    arena_release(&upload.arena);
+    arena_release(&writer.prefix_arena);
+    buf_release(&writer.run);
+    arena_release(&writer.arena);
 }

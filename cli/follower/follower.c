@@ -676,7 +676,7 @@ static void report_siblings(void *context, struct work_list_entry entry)
 
 /* Report what the target lacks because of the source's present state. A later run can make up for
  * it, so the work list does not note it as incomplete. */
-static void report_gaps(struct follower *follower)
+static void report_omissions(struct follower *follower)
 {
     const struct bytes marker = BYTES_LITERAL(RESTORE_MARKER_KEY);
     int64_t expiry;
@@ -710,7 +710,7 @@ static enum follower_result run(struct follower *follower)
     follow(follower);
     follower->has_failed = follower->has_failed || !verify(follower);
     if (!follower->has_failed) {
-        report_gaps(follower);
+        report_omissions(follower);
     }
     progress_clear(loader_progress(follower->loader));
     key_file_release(&follower->file);

@@ -36,7 +36,7 @@ enum {
     BATCH_BYTES = 32 * 1024,
     /* A longer pause ends an episode. This limits the log to two lines per minute and limit, and
      * keeps the alert up for one scrape at Prometheus's default interval. */
-    EPISODE_GAP_MS = 60000,
+    EPISODE_QUIET_MS = 60000,
 };
 
 /* A sampled key. */
@@ -138,7 +138,7 @@ static void note_episode(struct eviction *eviction)
         dataset_set_evicts_for_disk(eviction->dataset, true);
     }
     episode->max_bytes = limit.max_bytes;
-    episode->end_ns = env->now.ns + EPISODE_GAP_MS * NS_PER_MS;
+    episode->end_ns = env->now.ns + EPISODE_QUIET_MS * NS_PER_MS;
     timer_set_by(env->background, &eviction->episodes_timer, episode->end_ns);
 }
 

@@ -3,8 +3,8 @@
  *
  * A feed is a subscription to many keys at once. Its member (feed_consumer.h) adds and removes the
  * hashes of keys and of prefixes, and this replica reports each change of a key that matches. The
- * messages of a feed are numbered and never repeated. A gap breaks the feed, and its member then
- * tells its clients to drop everything.
+ * messages of a feed are numbered and never repeated. A missing number breaks the feed, and its
+ * member then tells its clients to drop everything.
  *
  * A key is added after it was read. The replica therefore remembers its latest changes in a table
  * of fixed size, with the hybrid clock of each, and reports one that may have followed the read.

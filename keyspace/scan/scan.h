@@ -47,9 +47,9 @@ struct key_scans {
     /* scan_replica.c */
     struct list kept, unkept; /* Each struct local_scan, by whether it outlives a request. Owned. */
     uint32_t kept_count;
-    struct map reads;       /* The local scans that are reading, by the id of the read. */
-    uint32_t gap_slots;     /* A read ends at a run of this many empty slots. */
-    uint32_t removed_count; /* Records removed since that number was last reset. */
+    struct map reads;         /* The local scans that are reading, by the id of the read. */
+    uint32_t empty_run_slots; /* A read ends at a run of this many empty slots. */
+    uint32_t removed_count;   /* Records removed since that number was last reset. */
 };
 
 /* Initialize the module. All arguments must outlive it. */

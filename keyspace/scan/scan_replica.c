@@ -45,11 +45,12 @@ enum {
     KEPT_MS = 2000,       /* An unused listing is dropped after this time. */
     AHEAD_RECORDS = 1024, /* Reads grow to this size, or to that of a page. */
 
-    GAP_SLOTS_MIN = 256, /* A shorter run of empty slots is always read. */
-    GAP_FAST_MS = 2,
-    GAP_SLOW_MS = 20,
+    EMPTY_RUN_SLOTS_MIN = 256, /* A shorter run of empty slots is always read. */
+    EMPTY_RUN_FAST_MS = 2,
+    EMPTY_RUN_SLOW_MS = 20,
     BATCH_READS_MS = 50, /* A page of a batch goes on for this long: half of a call of SCAN. */
-    GAP_REMOVALS = 4096, /* After so many records were removed, earlier timings mean nothing. */
+    EMPTY_RUN_REMOVALS =
+        4096, /* After so many records were removed, earlier timings mean nothing. */
 };
 
 /* A scan of the local store, for this node or for another member. */
@@ -71,7 +72,8 @@ struct local_scan {
     uint16_t from;           /* The requesting member; QUORUM_MEMBER_NONE for this node. */
     uint64_t request;        /* The id that the response repeats. */
     uint64_t span;           /* Of its wait for keys that are read ahead, or 0. */
-    uint64_t reads_until_ns; /* After this time, a page of a batch ends at the next gap. */
+    uint64_t reads_until_ns; /* After this time, a page of a batch ends at the next long run of
+                                empty slots. */
     struct listing_request page;
     struct bytes first; /* If not empty, the page begins inside its position, at this key. */
 
@@ -81,8 +83,8 @@ struct local_scan {
     uint64_t start_ns;
     uint64_t read_end;
     uint32_t records_max;
-    uint32_t gap_slots; /* The longest run of empty slots in its range. */
-    uint64_t revealed;  /* The newest batch that the listing may reflect. */
+    uint32_t empty_run_slots; /* The longest run of empty slots in its range. */
+    uint64_t revealed;        /* The newest batch that the listing may reflect. */
 
     uint8_t storage[]; /* For `pattern` and `first`. */
 };
@@ -160,35 +162,35 @@ static uint64_t skip_empty(const struct key_scans *scans, const struct local_sca
 }
 
 /* Return the position up to which the store must be read, starting at `from`. The read is shortened
- * at the first long gap, and no key lies between the result and `read_end`. */
+ * at the first long run of empty slots, and no key lies between the result and `read_end`. */
 static uint64_t read_limit(const struct key_scans *scans, struct local_scan *scan, uint64_t from)
 {
     uint64_t to = from;
 
     ASSERT(from <= scan->read_end);
-    scan->gap_slots = 0;
+    scan->empty_run_slots = 0;
     while (to < scan->read_end) {
         uint64_t end = MIN(partition_end(scans, to), scan->read_end);
         to = skip_empty(scans, scan, end);
-        uint32_t gap_slots = (uint32_t)((to - end) >> 32);
-        if (to == scan->read_end || gap_slots >= scans->gap_slots) {
+        uint32_t empty_run_slots = (uint32_t)((to - end) >> 32);
+        if (to == scan->read_end || empty_run_slots >= scans->empty_run_slots) {
             scan->read_end = to;
             return end;
         }
-        scan->gap_slots = MAX(scan->gap_slots, gap_slots);
+        scan->empty_run_slots = MAX(scan->empty_run_slots, empty_run_slots);
     }
     return to;
 }
 
-/* Adapt the length of the gaps that are read to the duration of a read. */
-static void adapt_gaps(struct key_scans *scans, const struct local_scan *scan, bool more)
+/* Adapt the length of the empty runs that are read to the duration of a read. */
+static void adapt_empty_runs(struct key_scans *scans, const struct local_scan *scan, bool more)
 {
     uint64_t taken_ms = (scans->env->now.ns - scan->start_ns) / NS_PER_MS;
 
-    if (taken_ms >= GAP_SLOW_MS) {
-        scans->gap_slots = GAP_SLOTS_MIN;
-    } else if (taken_ms < GAP_FAST_MS && !more) {
-        scans->gap_slots = MAX(scans->gap_slots, 4 * scan->gap_slots);
+    if (taken_ms >= EMPTY_RUN_SLOW_MS) {
+        scans->empty_run_slots = EMPTY_RUN_SLOTS_MIN;
+    } else if (taken_ms < EMPTY_RUN_FAST_MS && !more) {
+        scans->empty_run_slots = MAX(scans->empty_run_slots, 4 * scan->empty_run_slots);
     }
 }
 
@@ -419,7 +421,7 @@ static void resume(struct key_scans *scans, struct local_scan *scan)
 /* -- Reading. */
 
 /* Return true if a page of a batch takes another read, after one of `count` records that has ended
- * at a gap. This node may have lost a partition since the request arrived. */
+ * at a run of empty slots. This node may have lost a partition since the request arrived. */
 static bool reads_on(const struct key_scans *scans, const struct local_scan *scan, size_t count)
 {
     for (uint32_t i = 0; i < scan->partitions.count; i++) {
@@ -450,7 +452,7 @@ static void on_read(void *context, uint64_t id, enum err err, const struct quoru
     if (scan == NULL) {
         return;
     }
-    adapt_gaps(scans, scan, more);
+    adapt_empty_runs(scans, scan, more);
     bool is_fresh = scan->page.is_fresh;
     struct bytes last = err == OK && count > 0 ? entries[count - 1].key : (struct bytes){0};
     uint64_t end = err != OK ? 0 : covered_until(scan, last, more && count > 0);
@@ -706,9 +708,9 @@ static void on_change(void *context, struct bytes key, const struct object *befo
 
     (void)before;
     note_write(scans, key);
-    if (object_is_empty(after) && ++scans->removed_count == GAP_REMOVALS) {
+    if (object_is_empty(after) && ++scans->removed_count == EMPTY_RUN_REMOVALS) {
         scans->removed_count = 0;
-        scans->gap_slots = GAP_SLOTS_MIN;
+        scans->empty_run_slots = EMPTY_RUN_SLOTS_MIN;
     }
 }
 
@@ -723,7 +725,7 @@ void local_scans_init(struct key_scans *scans)
     map_init(&scans->reads);
     list_init(&scans->kept);
     list_init(&scans->unkept);
-    scans->gap_slots = GAP_SLOTS_MIN;
+    scans->empty_run_slots = EMPTY_RUN_SLOTS_MIN;
     vnodes_observe(scans->vnodes, (struct vnode_observer){.context = scans,
                                                           .on_change = on_change,
                                                           .on_discard = on_discard});

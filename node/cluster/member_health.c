@@ -9,8 +9,8 @@
 
 enum {
     LATE_MS = 1000,
-    HUNG_SAMPLES = 3,    /* One late sample can be the result of a pause of the process. */
-    SAMPLE_GAP_MS = 900, /* Under heavy writes, the shell sends additional statistics. */
+    HUNG_SAMPLES = 3,             /* One late sample can be the result of a pause of the process. */
+    SAMPLE_INTERVAL_MIN_MS = 900, /* Under heavy writes, the shell sends additional statistics. */
     RECOVERY_MS = 3000,
     LASTING_MS = 5000, /* Gossip suspects a member that has died within this time. */
 };
@@ -78,7 +78,7 @@ static void judge_disk(struct member_health *health, bool is_late)
     uint64_t since_ms = node_env_since_ms(env, health->late_ns);
     bool has_hung = disk_hangs(health);
 
-    if (is_late && since_ms >= SAMPLE_GAP_MS) {
+    if (is_late && since_ms >= SAMPLE_INTERVAL_MIN_MS) {
         health->late_count = MIN(health->late_count + 1, (unsigned)HUNG_SAMPLES);
         health->late_ns = env->now.ns;
     } else if (since_ms >= RECOVERY_MS) {

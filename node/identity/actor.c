@@ -65,8 +65,8 @@ void actor_choose(struct actor *actor)
     bool lost_data =
         (durability->result == DURABILITY_DATA_LOST || durability->result == DURABILITY_UNSYNCED) &&
         !MUTANT(data_loss_keeps_actor);
-    bool remembers_dots =
-        (actor->stopped_cleanly || durability_lost_nothing(durability)) && !durability->has_log_gap;
+    bool remembers_dots = (actor->stopped_cleanly || durability_lost_nothing(durability)) &&
+                          !durability->is_log_unreadable;
 
     ASSERT(actor->env->state == NODE_IDENTIFYING);
     /* After an interrupted compaction, replicas may lack the sum that the next increment needs. */

@@ -343,10 +343,10 @@ void durability_load_synced_epochs(struct durability *durability, struct bytes r
     }
 }
 
-void durability_on_log_gap(struct durability *durability)
+void durability_on_unreadable_log(struct durability *durability)
 {
     ASSERT(durability->env->state == NODE_LOADING_LOG);
-    durability->has_log_gap = true;
+    durability->is_log_unreadable = true;
 }
 
 bool durability_lost_nothing(const struct durability *durability)
@@ -401,7 +401,7 @@ bool durability_check(struct durability *durability)
         (void)snprintf(durability->reason, sizeof(durability->reason),
                        "the machine or container stopped while sync was interval or os, so the "
                        "last plain writes may be missing");
-    } else if (durability->result == DURABILITY_INTACT && durability->has_log_gap) {
+    } else if (durability->result == DURABILITY_INTACT && durability->is_log_unreadable) {
         durability->result = DURABILITY_UNSYNCED;
         (void)snprintf(durability->reason, sizeof(durability->reason),
                        "a corrupt file hides a part of the dot log, but no record is lost");

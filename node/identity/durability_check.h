@@ -55,7 +55,7 @@ struct durability {
     struct commit_marker store; /* The store's own state, in the form of a marker. */
     struct commit_marker found; /* The marker file, if has_found. */
     bool has_found;
-    bool has_log_gap;            /* A corrupt file hides a part of the dot log. */
+    bool is_log_unreadable;      /* A corrupt file hides a part of the dot log. */
     struct last_commit previous; /* The last commit of the previous process, from shared memory. */
     enum durability_result result;
 
@@ -96,7 +96,7 @@ MUST_CHECK enum err durability_load(struct durability *durability, struct bytes 
 /* Load DURABILITY_SYNCED_EPOCHS_RECORD. A malformed one is ignored. */
 void durability_load_synced_epochs(struct durability *durability, struct bytes record);
 /* Record that a part of the dot log cannot be read. */
-void durability_on_log_gap(struct durability *durability);
+void durability_on_unreadable_log(struct durability *durability);
 /* Compare the loaded store with its marker, and restore the node id and the boot count from the
  * marker if the store lost them. Return false after a fatal error. */
 MUST_CHECK bool durability_check(struct durability *durability);

@@ -316,11 +316,12 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
     uint32_t entries = 0;
     struct message_catching_up *catching_up =
         ARENA_ARRAY(&env->step, struct message_catching_up, VECTORS_PER_MESSAGE);
-    struct message_gap *gaps = ARENA_ARRAY(&env->step, struct message_gap, VECTORS_PER_MESSAGE);
+    struct message_gap *unreadable =
+        ARENA_ARRAY(&env->step, struct message_gap, VECTORS_PER_MESSAGE);
 
     ASSERT(member != env->options.self);
     message.report.catching_up = catching_up;
-    message.report.gaps = gaps;
+    message.report.gaps = unreadable;
 
     for (uint32_t i = 0; i < anti_entropy->own_count; i++) {
         uint16_t p = anti_entropy->own[i];
@@ -346,8 +347,8 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
             catching_up[message.report.catching_up_count++] =
                 catching_up_of(anti_entropy->vnodes, p);
         }
-        if (health_has_gap(anti_entropy->health, p)) {
-            gaps[message.report.gaps_count++] = (struct message_gap){p};
+        if (health_has_unreadable_range(anti_entropy->health, p)) {
+            unreadable[message.report.gaps_count++] = (struct message_gap){p};
         }
         env->stats.anti_entropy_vectors_sent++;
     }
@@ -376,13 +377,13 @@ static void apply_catching_up(struct anti_entropy *anti_entropy, uint16_t from,
     }
 }
 
-static void apply_gaps(struct anti_entropy *anti_entropy, uint16_t from,
-                       const struct message *message)
+static void apply_unreadable_ranges(struct anti_entropy *anti_entropy, uint16_t from,
+                                    const struct message *message)
 {
     for (uint32_t i = 0; i < message->report.gaps_count; i++) {
         uint16_t partition = message->report.gaps[i].partition;
         if (partition < anti_entropy->env->options.partitions_count) {
-            health_note_peer_gap(anti_entropy->health, partition, from, true);
+            health_note_peer_unreadable_range(anti_entropy->health, partition, from, true);
         }
     }
 }
@@ -402,7 +403,7 @@ static void take_vector(struct anti_entropy *anti_entropy, uint16_t from, uint64
         report_newer_epoch(env, from, partition, epoch);
         /* A report is valid for one epoch only. */
     } else if (epoch == env->replicas[partition].epoch && replica >= 0) {
-        health_note_peer_gap(anti_entropy->health, partition, from, false);
+        health_note_peer_unreadable_range(anti_entropy->health, partition, from, false);
         /* Check against the previous report first: under load, the new one is always ahead. */
         readiness_update(anti_entropy->readiness, partition);
         if (!vnode_set_report(&anti_entropy->vnodes->partitions[partition], (unsigned)replica,
@@ -442,7 +443,7 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
     }
     take_packed(anti_entropy, from, message);
     apply_catching_up(anti_entropy, from, message);
-    apply_gaps(anti_entropy, from, message);
+    apply_unreadable_ranges(anti_entropy, from, message);
     compare_digests(anti_entropy, from, message);
 }
 

@@ -8,7 +8,7 @@
 struct scan {
     struct scan_waiter waiter;
     uint64_t span;
-    bool takes_gap;
+    bool takes_unreadable;
 };
 
 void range_scans_init(struct env *env)
@@ -43,15 +43,15 @@ void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range ra
              range.bytes_max, false /* skips_pages */);
 }
 
-void range_scan_to_gap(struct env *env, struct scan_waiter waiter, struct scan_range range)
+void range_scan_to_unreadable(struct env *env, struct scan_waiter waiter, struct scan_range range)
 {
     range_scan(env, waiter, range);
     struct scan *scan = map_get(&env->scans, env->scan_last);
-    scan->takes_gap = true;
+    scan->takes_unreadable = true;
 }
 
-struct bytes range_scan_take_gap(struct env *env, const struct quorum_scanned **entries,
-                                 size_t *count, bool more)
+struct bytes range_scan_take_unreadable(struct env *env, const struct quorum_scanned **entries,
+                                        size_t *count, bool more)
 {
     struct bytes end = {NULL, 0};
 
@@ -87,7 +87,7 @@ void range_scan_on_result(struct env *env, uint64_t id, enum err err,
 
     env->stats.records_scanned += err == OK ? count : 0;
     if (scan != NULL) {
-        if (err != OK && !scan->takes_gap) {
+        if (err != OK && !scan->takes_unreadable) {
             count = 0;
             more = false;
         }

@@ -31,13 +31,14 @@ void range_scans_init(struct env *env);
 void range_scans_release(struct env *env);
 /* Read a range of the data family. The bounds are borrowed for the call. */
 void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range range);
-/* Like range_scan, but a result with ERR_CORRUPT has the entries before the gap, for
- * range_scan_take_gap. The other functions deliver no entries with an error. */
-void range_scan_to_gap(struct env *env, struct scan_waiter waiter, struct scan_range range);
-/* Reduce such a result to its records. Return the end of the gap, after which a scan can continue,
- * or no bytes if the rest of the range is unreadable. The key has a slot, and is borrowed. */
-struct bytes range_scan_take_gap(struct env *env, const struct quorum_scanned **entries,
-                                 size_t *count, bool more);
+/* Like range_scan, but a result with ERR_CORRUPT has the entries before the unreadable range, for
+ * range_scan_take_unreadable. The other functions deliver no entries with an error. */
+void range_scan_to_unreadable(struct env *env, struct scan_waiter waiter, struct scan_range range);
+/* Reduce such a result to its records. Return the end of the unreadable range, after which a scan
+ * can continue, or no bytes if the rest of the range is unreadable. The key has a slot, and is
+ * borrowed. */
+struct bytes range_scan_take_unreadable(struct env *env, const struct quorum_scanned **entries,
+                                        size_t *count, bool more);
 /* Like range_scan, but skip the pages of collections and large strings, except for the first page
  * in each slot. Separate payloads are omitted, so the records need object_decode_metadata. */
 void range_scan_keys(struct env *env, struct scan_waiter waiter, struct scan_range range);

@@ -92,7 +92,8 @@ STRUCT(message_catching_up, true,
     FIELD_NUMBER(2, bool, rebuilding) /* Its contents are not trusted. */
     FIELD_NUMBER(3, bool, behind)     /* It is only behind, and still counts toward quorums. */)
 
-/* A partition of which a member cannot read all records, because a file is corrupt. */
+/* A partition in which a member has an unreadable range, because a file is corrupt. The name is
+ * frozen, like all names of a released protocol. */
 STRUCT(message_gap, true,
     FIELD_NUMBER(1, uint16_t, partition))
 

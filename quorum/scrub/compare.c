@@ -141,7 +141,7 @@ static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
             return false;
         }
     }
-    if (health_has_gap(scrub->health, partition)) {
+    if (health_has_unreadable_range(scrub->health, partition)) {
         return false; /* The transfer could not read the local records. */
     }
     return health->corrupt && !is_rebuilding(scrub, partition) &&

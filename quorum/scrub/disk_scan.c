@@ -422,16 +422,18 @@ static bool has_read_whole_slot(const struct disk_scan *disk_scan)
            found->sum.all == written->all && found->sum.tombstones == written->tombstones;
 }
 
-/* Record the slots of the gap from the scan's position to `gap_end`, and continue after them. Their
- * checksums stay valid, so a transfer can still tell whether it needs those slots. */
-static void skip_gap(struct disk_scan *disk_scan, struct bytes gap_end)
+/* Record the slots of the unreadable range from the scan's position to `unreadable_end`, and
+ * continue after them. Their checksums stay valid, so a transfer can still tell whether it needs
+ * those slots. */
+static void skip_unreadable_range(struct disk_scan *disk_scan, struct bytes unreadable_end)
 {
     uint32_t first, end;
 
     partition_slots(disk_scan->env, disk_scan->partition, &first, &end);
-    uint32_t next = gap_end.size > 0 ? MIN(key_slot(gap_end) + 1U, end) : end;
-    health_on_gap(disk_scan->health, disk_scan->partition,
-                  disk_scan->recount.checked_slot + has_read_whole_slot(disk_scan), next);
+    uint32_t next = unreadable_end.size > 0 ? MIN(key_slot(unreadable_end) + 1U, end) : end;
+    health_on_unreadable_range(disk_scan->health, disk_scan->partition,
+                               disk_scan->recount.checked_slot + has_read_whole_slot(disk_scan),
+                               next);
     disk_scan->has_unreadable = true;
     if (next < end) {
         recount_begin(&disk_scan->recount, next);
@@ -473,11 +475,11 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     }
     disk_scan->scan_id = 0;
     err = range_scan_omit_malformed(env, err, &entries, &count, more);
-    bool has_gap = err == ERR_CORRUPT && disk_scan->health->file_corrupt;
-    struct bytes gap_end = {NULL, 0};
-    if (has_gap) {
-        gap_end = range_scan_take_gap(env, &entries, &count, more);
-        bytes += SCAN_BYTES_MAX; /* For the search for the end of the gap. */
+    bool has_unreadable_range = err == ERR_CORRUPT && disk_scan->health->file_corrupt;
+    struct bytes unreadable_end = {NULL, 0};
+    if (has_unreadable_range) {
+        unreadable_end = range_scan_take_unreadable(env, &entries, &count, more);
+        bytes += SCAN_BYTES_MAX; /* For the search for the end of the unreadable range. */
     } else if (err != OK) {
         recount_cancel_scan(&disk_scan->recount);
         disk_scan_on_failure(disk_scan, err);
@@ -490,11 +492,11 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     }
     env->stats.scrub_scanned_bytes += bytes;
     disk_scan->unsaved_bytes += bytes;
-    if (has_gap) {
+    if (has_unreadable_range) {
         if (count > 0) {
             check_slots(disk_scan, entries[count - 1].key);
         }
-        skip_gap(disk_scan, gap_end);
+        skip_unreadable_range(disk_scan, unreadable_end);
     } else if (more && count > 0) {
         check_slots(disk_scan, entries[count - 1].key);
         save_progress(disk_scan);
@@ -579,8 +581,9 @@ static void scan_next(struct disk_scan *disk_scan)
     recount_begin_scan(&disk_scan->recount);
     disk_scan->scan_id = ++disk_scan->scan_next;
     timer_cancel(env->background, &disk_scan->timer);
-    range_scan_to_gap(env, (struct scan_waiter){disk_scan_on_result, disk_scan, disk_scan->scan_id},
-                      (struct scan_range){from, to, SCAN_ENTRIES_MAX, SCAN_BYTES_MAX});
+    range_scan_to_unreadable(
+        env, (struct scan_waiter){disk_scan_on_result, disk_scan, disk_scan->scan_id},
+        (struct scan_range){from, to, SCAN_ENTRIES_MAX, SCAN_BYTES_MAX});
 }
 
 static void read_begin(struct disk_scan *disk_scan, uint16_t partition, bool is_regular)

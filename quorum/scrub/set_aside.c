@@ -313,7 +313,7 @@ static struct bytes list_unreadable_slots(const struct set_aside *aside, uint16_
     size_t size = (end - first + 7) / 8;
     uint8_t *bits = arena_alloc_zero(&aside->env->step, size);
     for (uint32_t i = 0; i < end - first; i++) {
-        if (!health_is_intact(health, partition) || health_slot_has_gap(health, first + i)) {
+        if (!health_is_intact(health, partition) || health_slot_is_unreadable(health, first + i)) {
             bits[i / 8] |= (uint8_t)(1U << i % 8);
         }
     }

@@ -90,7 +90,7 @@ static struct slot_difference compare_slots(const struct vnode_layer *layer,
                                             const struct message_digests *list, bool usable,
                                             bool is_exact)
 {
-    uint64_t gap_max = layer->env->config->transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
+    uint64_t zeros_max = layer->env->config->transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
     struct slot_difference difference = {all.end, all.end, 0};
     uint64_t gap = 0; /* The cost of the equal slots since the last differing one. */
     uint32_t gap_begin = all.end;
@@ -106,14 +106,14 @@ static struct slot_difference compare_slots(const struct vnode_layer *layer,
         }
         if (usable && digest != DIGEST_UNKNOWN &&
             digest == summary_slot_digest(&layer->summary, slot)) {
-            gap += is_exact ? gap_max + 1 : cost;
-            if (gap > gap_max) {
+            gap += is_exact ? zeros_max + 1 : cost;
+            if (gap > zeros_max) {
                 difference.end = MIN(difference.end, gap_begin);
             }
             continue;
         }
         if (difference.first == all.end) {
-            difference.first = gap > gap_max ? slot : all.first;
+            difference.first = gap > zeros_max ? slot : all.first;
         }
         difference.cost += cost;
         gap = 0;

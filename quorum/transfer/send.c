@@ -767,7 +767,7 @@ static bool job_respond_to_gap(struct transfers *transfers, struct send_job *job
         job->check->has_gap = true;
         return false;
     }
-    struct bytes last = range_scan_take_gap(transfers->env, &entries, &count, more);
+    struct bytes last = range_scan_take_unreadable(transfers->env, &entries, &count, more);
     size_t end = transfer_chunk_end(transfers, entries, count, false /* more */);
     job_send(transfers, job, entries, end, end < count ? entries[end - 1].key : last);
     return true;
@@ -848,8 +848,8 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     transfer_limit_range(transfers->env, &range, job->units_max,
                          (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES));
     range.entries_max++; /* One more key shows whether the last slot ends. */
-    range_scan_to_gap(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id},
-                      range);
+    range_scan_to_unreadable(
+        env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id}, range);
 }
 
 /* Respond to all waiting requests for digests. */

@@ -145,7 +145,7 @@ static size_t cache_entry_size(const struct cache_entry *entry)
     return sizeof(*entry) + entry->capacity + sizeof(struct cache_slot);
 }
 
-/* Remove the entry at `hole` and close the gap in its probe sequence (Knuth, volume 3, 6.4,
+/* Remove the entry at `hole` and keep its probe sequence unbroken (Knuth, volume 3, 6.4,
  * algorithm R). */
 static void cache_remove_at(struct cache *cache, size_t hole)
 {

@@ -34,7 +34,7 @@ void health_init(struct health *health, struct quarantine *quarantine, struct or
 void health_release(struct health *health)
 {
     mem_free(health->partitions);
-    mem_free(health->gaps);
+    mem_free(health->unreadable_slots);
 }
 
 void health_mark_corrupt(struct health *health, uint16_t partition, const char *what)
@@ -128,7 +128,7 @@ void health_on_replicas(struct health *health, uint16_t partition)
     struct partition_health *state = &health->partitions[partition];
 
     state->since_ns = 0;
-    state->peer_gaps = 0;
+    state->peers_unreadable = 0;
     bool is_replica = env->replicas[partition].self >= 0;
     if (!is_replica ||
         (state->loss == LOSS_MISMATCH && !placement_has_other_copy(env, partition))) {
@@ -334,44 +334,47 @@ void health_on_corrupt_file(struct health *health)
     vnodes_notify_recheck(health->vnodes);
 }
 
-void health_on_gap(struct health *health, uint16_t partition, uint32_t first, uint32_t end)
+void health_on_unreadable_range(struct health *health, uint16_t partition, uint32_t first,
+                                uint32_t end)
 {
     ASSERT(end <= SLOTS_COUNT);
-    if (!health->partitions[partition].has_gap) {
-        health->partitions[partition].has_gap = true;
+    if (!health->partitions[partition].has_unreadable_range) {
+        health->partitions[partition].has_unreadable_range = true;
         vnode_mark_changed(&health->vnodes->partitions[partition]); /* The next report says so. */
     }
-    if (health->gaps == NULL) {
-        health->gaps = mem_alloc_zero(SLOTS_COUNT, sizeof(health->gaps[0]));
+    if (health->unreadable_slots == NULL) {
+        health->unreadable_slots = mem_alloc_zero(SLOTS_COUNT, sizeof(health->unreadable_slots[0]));
     }
     for (uint32_t slot = first; slot < end; slot++) {
-        health->gaps[slot] = true;
+        health->unreadable_slots[slot] = true;
     }
 }
 
-bool health_slot_has_gap(const struct health *health, uint32_t slot)
+bool health_slot_is_unreadable(const struct health *health, uint32_t slot)
 {
     ASSERT(slot < SLOTS_COUNT);
-    return health->gaps != NULL && health->gaps[slot];
+    return health->unreadable_slots != NULL && health->unreadable_slots[slot];
 }
 
-bool health_has_gap(const struct health *health, uint16_t partition)
+bool health_has_unreadable_range(const struct health *health, uint16_t partition)
 {
-    return health->partitions[partition].has_gap;
+    return health->partitions[partition].has_unreadable_range;
 }
 
-void health_note_peer_gap(struct health *health, uint16_t partition, uint16_t member, bool on)
+void health_note_peer_unreadable_range(struct health *health, uint16_t partition, uint16_t member,
+                                       bool on)
 {
     int replica = peer_replica_index(health, partition, member);
 
     if (replica >= 0 && on) {
-        mask_add(&health->partitions[partition].peer_gaps, (unsigned)replica);
+        mask_add(&health->partitions[partition].peers_unreadable, (unsigned)replica);
     } else if (replica >= 0) {
-        mask_remove(&health->partitions[partition].peer_gaps, (unsigned)replica);
+        mask_remove(&health->partitions[partition].peers_unreadable, (unsigned)replica);
     }
 }
 
-bool health_any_has_gap(const struct health *health, uint16_t partition)
+bool health_any_has_unreadable_range(const struct health *health, uint16_t partition)
 {
-    return health_has_gap(health, partition) || health->partitions[partition].peer_gaps != 0;
+    return health_has_unreadable_range(health, partition) ||
+           health->partitions[partition].peers_unreadable != 0;
 }

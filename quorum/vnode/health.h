@@ -22,13 +22,13 @@ enum loss { LOSS_NONE, LOSS_SUSPECTED, LOSS_CERTAIN, LOSS_MISMATCH };
 /* The integrity of one local partition. */
 struct partition_health {
     uint64_t since_ns; /* Since when the copy has differed from the majority; 0: it does not. */
-    uint64_t not_before_ns; /* No further rebuild starts before this time. */
-    uint8_t tries;          /* The exponent of the rebuild backoff. */
-    bool corrupt;           /* Marked for rebuild, which starts once all replicas permit it. */
-    bool discarded;         /* New replicas may have records that were discarded here. */
-    bool has_gap;           /* A corrupt file fails the scans of some keys. */
-    uint32_t peer_gaps;     /* Bit i: replica i has reported the same. */
-    enum loss loss;         /* Stored durably: coordinator/query.c explains why. */
+    uint64_t not_before_ns;    /* No further rebuild starts before this time. */
+    uint8_t tries;             /* The exponent of the rebuild backoff. */
+    bool corrupt;              /* Marked for rebuild, which starts once all replicas permit it. */
+    bool discarded;            /* New replicas may have records that were discarded here. */
+    bool has_unreadable_range; /* A corrupt file fails the scans of some keys. */
+    uint32_t peers_unreadable; /* Bit i: replica i has reported the same. */
+    enum loss loss;            /* Stored durably: coordinator/query.c explains why. */
 };
 
 /* What is known or suspected about the integrity of each local partition. */
@@ -44,7 +44,8 @@ struct health {
     uint32_t corrupt_count;
     /* A table or blob file is corrupt, whoever has found it. This lasts until the process ends. */
     bool file_corrupt;
-    bool *gaps; /* By slot: that file hides records from a scan. NULL until there is such a slot. */
+    /* By slot: that file hides records from a scan. NULL until there is such a slot. */
+    bool *unreadable_slots;
 };
 
 /* Initialize all partitions as healthy. */
@@ -106,13 +107,16 @@ void health_reset_backoff(struct health *health, uint16_t partition);
 void health_on_corrupt_file(struct health *health);
 /* Record that a corrupt file hides records of a partition, in the slots from `first` to before
  * `end`. */
-void health_on_gap(struct health *health, uint16_t partition, uint32_t first, uint32_t end);
+void health_on_unreadable_range(struct health *health, uint16_t partition, uint32_t first,
+                                uint32_t end);
 /* Return true if that is known of the slot. */
-bool health_slot_has_gap(const struct health *health, uint32_t slot);
+bool health_slot_is_unreadable(const struct health *health, uint32_t slot);
 /* Return true if that is known of the local copy of the partition. */
-bool health_has_gap(const struct health *health, uint16_t partition);
-/* Record whether `member` has reported a gap in its copy. The call has no effect unless both
- * `member` and this node are replicas. */
-void health_note_peer_gap(struct health *health, uint16_t partition, uint16_t member, bool on);
-/* Return true if this or any other replica of the partition is known to have a gap. */
-bool health_any_has_gap(const struct health *health, uint16_t partition);
+bool health_has_unreadable_range(const struct health *health, uint16_t partition);
+/* Record whether `member` has reported an unreadable range in its copy. The call has no effect
+ * unless both `member` and this node are replicas. */
+void health_note_peer_unreadable_range(struct health *health, uint16_t partition, uint16_t member,
+                                       bool on);
+/* Return true if this or any other replica of the partition is known to have an unreadable range.
+ */
+bool health_any_has_unreadable_range(const struct health *health, uint16_t partition);

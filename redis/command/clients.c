@@ -249,7 +249,7 @@ static void leave(void *context)
         do {
             pipeline_run_ready(clients);
             limits_evict(clients);
-            pipeline_resume_uploads(clients);
+            pipeline_resume_receiving(clients);
         } while (wait_queues_run(clients));
         output_flush(clients);
         sessions_free_closed(clients);

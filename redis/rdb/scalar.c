@@ -308,7 +308,7 @@ void rdb_wrap_string(struct buf *out, size_t start)
     memcpy(out->data + start, length, length_size);
 }
 
-struct bytes rdb_first_nonzero_run(struct bytes bytes, size_t gap_max)
+struct bytes rdb_first_nonzero_run(struct bytes bytes, size_t zeros_max)
 {
     static const uint8_t ZEROS[64];
     size_t first = 0;
@@ -321,7 +321,7 @@ struct bytes rdb_first_nonzero_run(struct bytes bytes, size_t gap_max)
         first++;
     }
     size_t end = first;
-    for (size_t at = first; at < bytes.size && at - end <= gap_max; at++) {
+    for (size_t at = first; at < bytes.size && at - end <= zeros_max; at++) {
         if (bytes.data[at] != 0) {
             end = at + 1;
         }

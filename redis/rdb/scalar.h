@@ -85,9 +85,9 @@ void rdb_put_string(struct buf *out, struct bytes value);
 /* Turn the bytes of `out` from offset `start` on into a string, by inserting their length. */
 void rdb_wrap_string(struct buf *out, size_t start);
 /* Return the first part of `bytes` that begins and ends with a byte other than zero, and is
- * followed by more than `gap_max` zeros or only by zeros. If all are zero, it is empty and at the
+ * followed by more than `zeros_max` zeros or only by zeros. If all are zero, it is empty and at the
  * end. */
-struct bytes rdb_first_nonzero_run(struct bytes bytes, size_t gap_max);
+struct bytes rdb_first_nonzero_run(struct bytes bytes, size_t zeros_max);
 /* Begin a compressed string of `size` bytes. The `compressed_size` bytes that follow are the output
  * of any sequence of calls of the next two functions. */
 void rdb_put_compressed_header(struct buf *out, uint64_t compressed_size, uint64_t size);

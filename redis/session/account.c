@@ -10,7 +10,8 @@
 enum {
     ACTIVE_MS = 100,      /* What one request adds to the activity of its user. */
     ACTIVE_MS_MAX = 2500, /* The activity of a steady user outlasts one late report. */
-    REPORT_GAP_MS = 100,  /* The least time before an early report, and 1 ms for each member. */
+    REPORT_INTERVAL_MIN_MS =
+        100, /* The least time before an early report, and 1 ms for each member. */
     /* The reports on a sole user are only statistics. This time for each member lies between them.
      */
     STATISTICS_MS = 100,
@@ -173,7 +174,7 @@ void account_set_active(struct clients *clients, struct account *account)
         unsigned members_count = clients_view(clients)->members_count;
         timer_set_by(clients->timers, &accounts->early_report,
                      accounts->reported_ns +
-                         MAX(members_count, (unsigned)REPORT_GAP_MS) * NS_PER_MS);
+                         MAX(members_count, (unsigned)REPORT_INTERVAL_MIN_MS) * NS_PER_MS);
     }
 }
 

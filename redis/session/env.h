@@ -137,9 +137,9 @@ struct clients {
     struct reply_errors errors;
     struct timers *timers;
     struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
-    struct timer idle_check;     /* limits.c */
-    struct timer upload_timeout; /* pipeline.c */
-    struct maxmemory {           /* maxmemory.c */
+    struct timer idle_check;      /* limits.c */
+    struct timer receive_timeout; /* pipeline.c */
+    struct maxmemory {            /* maxmemory.c */
         struct timer retry;
         uint64_t running_bytes[QUORUM_DATABASES];
         uint64_t

@@ -23,7 +23,7 @@ enum {
     GIVE_UP_NS = NS_PER_SECOND,
     WITH_WORDS_MAX = 20, /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
-    UPLOAD_WAIT_TIMES = 2, /* Of txn-max-time-ms: a request is received, and then it runs. */
+    RECEIVE_WAIT_TIMES = 2, /* Of txn-max-time-ms: a request is received, and then it runs. */
 };
 
 /* ---- Arrival times ---- */
@@ -214,25 +214,25 @@ static bool is_watch(struct bytes request)
     return false;
 }
 
-static void on_upload_timeout(void *context, struct timer *timer)
+static void on_receive_timeout(void *context, struct timer *timer)
 {
     struct session *session;
 
     (void)timer;
-    while ((session = sessions_first(context, SESSIONS_UPLOADING)) != NULL) {
+    while ((session = sessions_first(context, SESSIONS_RECEIVING)) != NULL) {
         session->input.waited_at = 1 + session->input.consumed;
         session_enqueue(session, SESSIONS_READY);
     }
 }
 
 /* The waiting requests are refused only if their queue stands still. */
-static void restart_upload_timeout(struct clients *clients)
+static void restart_receive_timeout(struct clients *clients)
 {
-    uint64_t wait_ms = UPLOAD_WAIT_TIMES * (uint64_t)clients->options->txn_time_max_ms;
+    uint64_t wait_ms = RECEIVE_WAIT_TIMES * (uint64_t)clients->options->txn_time_max_ms;
 
-    timer_cancel(clients->timers, &clients->upload_timeout);
-    clients->upload_timeout = (struct timer){.fire = on_upload_timeout, .context = clients};
-    timer_set(clients->timers, &clients->upload_timeout, clients->now.ns + wait_ms * NS_PER_MS);
+    timer_cancel(clients->timers, &clients->receive_timeout);
+    clients->receive_timeout = (struct timer){.fire = on_receive_timeout, .context = clients};
+    timer_set(clients->timers, &clients->receive_timeout, clients->now.ns + wait_ms * NS_PER_MS);
 }
 
 /* If the memory budget has no room for a large, incomplete request, let it wait or refuse it. */
@@ -245,17 +245,17 @@ static void check_input_memory(struct session *session)
         return;
     }
     session_update_memory(session);
-    enum upload_turn turn = session_upload_turn(session);
-    bool may_wait = turn != UPLOAD_UNQUEUED && input->waited_at != 1 + input->consumed;
-    if (turn == UPLOAD_NOW ||
-        (session_may_buffer(session) && !(may_wait && turn == UPLOAD_LATER))) {
+    enum receive_turn turn = session_receive_turn(session);
+    bool may_wait = turn != RECEIVE_UNQUEUED && input->waited_at != 1 + input->consumed;
+    if (turn == RECEIVE_NOW ||
+        (session_may_buffer(session) && !(may_wait && turn == RECEIVE_LATER))) {
         return;
     }
     if (may_wait) {
-        if (sessions_first(session->clients, SESSIONS_UPLOADING) == NULL) {
-            restart_upload_timeout(session->clients);
+        if (sessions_first(session->clients, SESSIONS_RECEIVING) == NULL) {
+            restart_receive_timeout(session->clients);
         }
-        session_enqueue(session, SESSIONS_UPLOADING);
+        session_enqueue(session, SESSIONS_RECEIVING);
         return;
     }
     if (session->multi != NULL) {
@@ -517,17 +517,17 @@ static void drain_ready_queue(struct clients *clients)
     }
 }
 
-void pipeline_resume_uploads(struct clients *clients)
+void pipeline_resume_receiving(struct clients *clients)
 {
     struct session *session;
 
-    while ((session = sessions_first(clients, SESSIONS_UPLOADING)) != NULL) {
-        enum upload_turn turn = session_upload_turn(session);
-        if (turn == UPLOAD_LATER || turn == UPLOAD_IF_ROOM) {
+    while ((session = sessions_first(clients, SESSIONS_RECEIVING)) != NULL) {
+        enum receive_turn turn = session_receive_turn(session);
+        if (turn == RECEIVE_LATER || turn == RECEIVE_IF_ROOM) {
             return;
         }
         session->input.read_ns = clients->now.ns; /* The client has not been silent by choice. */
-        restart_upload_timeout(clients);
+        restart_receive_timeout(clients);
         pipeline_run(session);
     }
 }

@@ -29,7 +29,7 @@ void pipeline_run_ready(struct clients *clients);
  * open. */
 void pipeline_publish_earlier(const struct call *call);
 /* Go on receiving the large requests that have waited for memory, as far as there is room now. */
-void pipeline_resume_uploads(struct clients *clients);
+void pipeline_resume_receiving(struct clients *clients);
 
 /* Return a refcounted buffer that holds `*argument` of the current request. The argument is copied,
  * and `*argument` updated, unless the input buffer can be handed over. The caller drops the

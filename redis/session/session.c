@@ -16,7 +16,7 @@ struct sessions {
     struct list queues[SESSION_QUEUES_COUNT];
     uint32_t count, paused_count, monitors_count;
     uint64_t last_number;
-    uint64_t upload_bytes, queued_bytes; /* The sums of those of the sessions. */
+    uint64_t large_request_bytes, queued_bytes; /* The sums of those of the sessions. */
 };
 
 /* ---- Client ids ---- */
@@ -184,7 +184,7 @@ void session_enqueue(struct session *session, enum session_queue queue)
 
     session_dequeue(session);
     list_push_back(&sessions->queues[queue], &session->queue_link);
-    if (queue == SESSIONS_UPLOADING) {
+    if (queue == SESSIONS_RECEIVING) {
         session->queued_bytes = session->buffer_bytes;
         sessions->queued_bytes += session->queued_bytes;
     }
@@ -270,7 +270,7 @@ bool session_may_buffer(struct session *session)
            budget_admits_input(session->clients->io.budget, session->buffer_bytes);
 }
 
-enum upload_turn session_upload_turn(const struct session *session)
+enum receive_turn session_receive_turn(const struct session *session)
 {
     const struct budget *budget = session->clients->io.budget;
     uint64_t part = *budget->limit / 16, used = budget_used(budget);
@@ -281,14 +281,14 @@ enum upload_turn session_upload_turn(const struct session *session)
     uint64_t announced = parser->at + (uint64_t)MAX(parser->bulk_size, (int64_t)0);
 
     if (!budget_is_large(session->buffer_bytes) || used > 14 * part) {
-        return UPLOAD_UNQUEUED;
+        return RECEIVE_UNQUEUED;
     }
     /* A request waits before it holds much, so that the one that proceeds has room to run. */
-    if (sessions->upload_bytes - session->upload_bytes > waiting + part &&
+    if (sessions->large_request_bytes - session->large_request_bytes > waiting + part &&
         others + announced > 4 * part) {
-        return UPLOAD_LATER;
+        return RECEIVE_LATER;
     }
-    return others <= MAX(4 * part, waiting + part) ? UPLOAD_NOW : UPLOAD_IF_ROOM;
+    return others <= MAX(4 * part, waiting + part) ? RECEIVE_NOW : RECEIVE_IF_ROOM;
 }
 
 void session_update_memory(struct session *session)
@@ -305,11 +305,13 @@ void session_update_memory(struct session *session)
     if (size != session->buffer_bytes) {
         budget_count_buffers(session->clients->io.budget, session->buffer_bytes, size);
         session->buffer_bytes = size;
-        uint64_t upload = MIN(size, session->input.buf.capacity + session->calls.request_bytes);
-        if (!budget_is_large(upload)) {
-            upload = 0;
+        uint64_t large_bytes =
+            MIN(size, session->input.buf.capacity + session->calls.request_bytes);
+        if (!budget_is_large(large_bytes)) {
+            large_bytes = 0;
         }
-        session->clients->sessions->upload_bytes += upload - session->upload_bytes;
-        session->upload_bytes = upload;
+        session->clients->sessions->large_request_bytes +=
+            large_bytes - session->large_request_bytes;
+        session->large_request_bytes = large_bytes;
     }
 }

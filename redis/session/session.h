@@ -29,7 +29,7 @@ enum session_queue {
     SESSIONS_READY,      /* Run before the current event ends. */
     SESSIONS_YIELDED,    /* Run in the next event, after their output has been written. */
     SESSIONS_PUBLISHING, /* Run when the links to other nodes can take messages again. */
-    SESSIONS_UPLOADING,  /* Run when the memory budget has room for the rest of a large request. */
+    SESSIONS_RECEIVING,  /* Run when the memory budget has room for the rest of a large request. */
     SESSIONS_SLOWED,     /* Run when eviction may have made room: maxmemory.h. */
     SESSION_QUEUES_COUNT,
 };
@@ -49,7 +49,7 @@ struct session_input {
     uint64_t consumed;          /* Offset of the end of the last complete request. */
     struct arrival arrivals[2]; /* The oldest unparsed bytes, and all bytes after those. */
     uint64_t read_ns;           /* When bytes last arrived, or 0. */
-    uint64_t waited_at; /* 1 + `consumed` when a request last timed out in SESSIONS_UPLOADING. */
+    uint64_t waited_at; /* 1 + `consumed` when a request last timed out in SESSIONS_RECEIVING. */
     bool is_refused;    /* The current request is discarded, because memory is short. */
     bool ended;         /* The client has closed its side of the connection. */
 
@@ -140,8 +140,8 @@ struct session {
     bool paused;           /* The socket is not being read. */
     bool closed;           /* The connection is gone; the struct is freed when the event ends. */
     uint64_t buffer_bytes; /* As of the last session_update_memory. */
-    uint64_t upload_bytes; /* The part of buffer_bytes that holds large requests. */
-    uint64_t queued_bytes; /* Its buffer_bytes when it joined SESSIONS_UPLOADING; otherwise 0. */
+    uint64_t large_request_bytes; /* The part of buffer_bytes that holds large requests. */
+    uint64_t queued_bytes; /* Its buffer_bytes when it joined SESSIONS_RECEIVING; otherwise 0. */
     uint64_t opened_ns, paused_changed_ns;
     char address[64];              /* The client's host:port. */
     struct session_nested *nested; /* Not NULL if the session serves a transaction, not a client. */
@@ -256,16 +256,16 @@ uint64_t session_active_ns(const struct session *session);
  * CLIENT NO-EVICT exempts a session. */
 bool session_may_buffer(struct session *session);
 
-enum upload_turn {
-    UPLOAD_NOW,      /* The other connections and commands hold little memory, or are waiting. */
-    UPLOAD_IF_ROOM,  /* They hold much memory. The request waits unless session_may_buffer. */
-    UPLOAD_LATER,    /* The whole request would not fit beside the other large ones. */
-    UPLOAD_UNQUEUED, /* The request is small, or the budget is too full to let it wait. */
+enum receive_turn {
+    RECEIVE_NOW,      /* The other connections and commands hold little memory, or are waiting. */
+    RECEIVE_IF_ROOM,  /* They hold much memory. The request waits unless session_may_buffer. */
+    RECEIVE_LATER,    /* The whole request would not fit beside the other large ones. */
+    RECEIVE_UNQUEUED, /* The request is small, or the budget is too full to let it wait. */
 };
 
 /* Return when the session may receive more of a request that session_may_buffer might refuse. One
  * of many large requests can always proceed, so they do not wait for each other forever. */
-enum upload_turn session_upload_turn(const struct session *session);
+enum receive_turn session_receive_turn(const struct session *session);
 /* Recompute session->buffer_bytes after the session's buffers have changed, and count it in the
  * memory budget. */
 void session_update_memory(struct session *session);

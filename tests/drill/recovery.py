@@ -339,7 +339,7 @@ class Operator:
             self.interlude = None
 
     def after_success(self, result):
-        """Return the command that fills the gaps of a salvage, or None."""
+        """Return the command that restores the unreadable ranges of a salvage, or None."""
         scene, losses = self.scene, Losses.of(result)
         if result.status == 3:
             scene.expect(scene.damaged, f"`restore` gives up on data of an intact backup: {result.text}")

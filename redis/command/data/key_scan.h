@@ -79,7 +79,7 @@ enum run run_keys(struct invocation *in);
  * keys. A non-numeric cursor is an error. */
 enum run run_scan(struct invocation *in);
 /* RANDOMKEY: pick one of the keys that follow a random position, or reply with null. Choosing among
- * several reduces the bias toward keys after large gaps. */
+ * several reduces the bias toward keys after long runs of empty slots. */
 enum run run_randomkey(struct invocation *in);
 /* DBSIZE: count the keys. Standalone mode adds up the nodes' counters and gives -TRYAGAIN if too
  * few respond; cluster mode scans. */

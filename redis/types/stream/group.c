@@ -270,7 +270,7 @@ void group_destroy(const struct group *group)
  * in the same cases as in Valkey, which derives them from the header alone. */
 
 /* Return true if XDEL has removed an entry with an ID of at least `id`, and some entry is left. */
-static bool has_gaps_from(const struct stream *stream, struct stream_id id)
+static bool has_deletions_from(const struct stream *stream, struct stream_id id)
 {
     return stream->length > 0 && !stream_id_is_zero(stream->max_deleted_id) &&
            stream_id_compare(stream->max_deleted_id, id) >= 0;
@@ -291,7 +291,7 @@ static int64_t entries_added_through(const struct stream *stream, struct stream_
     if (to_last == 0) {
         return (int64_t)stream->entries_added;
     }
-    if (to_last > 0 || to_first > 0 || has_gaps_from(stream, stream->first_id)) {
+    if (to_last > 0 || to_first > 0 || has_deletions_from(stream, stream->first_id)) {
         return ENTRIES_READ_UNKNOWN;
     }
     return (int64_t)(stream->entries_added - stream->length + (to_first == 0));
@@ -307,7 +307,7 @@ static bool is_before_first(const struct group *group)
 void group_advance(struct group *group, struct stream_id id)
 {
     if (group->entries_read == ENTRIES_READ_UNKNOWN || is_before_first(group) ||
-        has_gaps_from(group->stream, group->last_id)) {
+        has_deletions_from(group->stream, group->last_id)) {
         group->entries_read = entries_added_through(group->stream, id);
     } else {
         group->entries_read += group->entries_read < INT64_MAX;
@@ -323,11 +323,11 @@ bool group_lag(const struct group *group, int64_t *lag)
     /* As in Redis 8, entries that were trimmed before the group read them are not part of its lag.
      */
     if (stream->length == 0 ||
-        (is_before_first(group) && !has_gaps_from(stream, stream->first_id))) {
+        (is_before_first(group) && !has_deletions_from(stream, stream->first_id))) {
         *lag = (int64_t)stream->length;
         return true;
     }
-    if (read == ENTRIES_READ_UNKNOWN || has_gaps_from(stream, group->last_id)) {
+    if (read == ENTRIES_READ_UNKNOWN || has_deletions_from(stream, group->last_id)) {
         read = entries_added_through(stream, group->last_id);
     }
     if (read == ENTRIES_READ_UNKNOWN) {

@@ -7,7 +7,7 @@
 enum {
     EMBEDDED_SIZE_MAX = 44,    /* As in Redis. */
     RANGE_SIZE_MAX = 64 << 10, /* Of one SETRANGE. */
-    RANGE_GAP_MAX = 256,       /* More zeros than this are skipped with a new SETRANGE. */
+    RANGE_ZEROS_MAX = 256,     /* More zeros than this are skipped with a new SETRANGE. */
 };
 
 /* A string is one part. A backup compresses the holes of a paged string instead (export.c). */
@@ -59,7 +59,7 @@ static void on_string_part(void *context, uint64_t offset, struct bytes part)
         /* Aligned ranges do not cut each other's pages. */
         size_t size = MIN(part.size - at, size_max - (size_t)((offset + at) % size_max));
         struct bytes run =
-            rdb_first_nonzero_run((struct bytes){part.data + at, size}, RANGE_GAP_MAX);
+            rdb_first_nonzero_run((struct bytes){part.data + at, size}, RANGE_ZEROS_MAX);
         at = (size_t)(run.data - part.data);
         if (run.size > 0) {
             add_range(rebuild, offset + at, run);

@@ -88,7 +88,7 @@ def data_files(directory, number):
     )
 
 
-def a_salvage_restores_no_old_value_and_its_advice_fills_the_gap(cluster, directory, old, new):
+def a_salvage_restores_no_old_value_and_its_advice_restores_the_rest(cluster, directory, old, new):
     copy = fresh_copy(cluster, directory)
     expect(0, tool(cluster, "restore", "--salvage", copy))
     copy = fresh_copy(cluster, directory)
@@ -271,7 +271,7 @@ def body():
         random.seed(1)
         run_cases(
             [
-                a_salvage_restores_no_old_value_and_its_advice_fills_the_gap,
+                a_salvage_restores_no_old_value_and_its_advice_restores_the_rest,
                 a_key_without_its_pages_is_named_and_left_out,
                 a_manifest_has_a_copy,
                 damage_that_a_flush_has_replaced_costs_nothing,

@@ -90,7 +90,7 @@ def retried(connection, *command):
 
 
 def scans_find_all_keys_between_deleted_ranges(cluster):
-    """The remaining keys are sparse, so the scan must skip gaps."""
+    """The remaining keys are sparse, so the scan must skip empty slots."""
     with cluster[1].connect(60) as connection:
         connection.call("FLUSHALL")
         keys = names(3000, "walk")

@@ -99,12 +99,12 @@ def check_is_counted(node, name, requests, is_held):
 
 
 def check_waiting_requests(node):
-    upload = encode("SET", "upload", b"x" * MB)[:60_000]
+    unfinished = encode("SET", "unfinished", b"x" * MB)[:60_000]
     check_is_counted(
         node,
         "incomplete large values",
-        [upload] * 100,
-        lambda info: int(info["client_memory_buffers"]) >= 100 * len(upload),
+        [unfinished] * 100,
+        lambda info: int(info["client_memory_buffers"]) >= 100 * len(unfinished),
     )
     keys = [b"%d" % i + b"k" * 50_000 for i in range(20)]
     check_is_counted(
@@ -150,7 +150,7 @@ def body():
         "scripts": (lambda i: [("EVAL", SCRIPT, 1, f"set{i}", VALUE)], 80),
     }
     # Whether one of these finishes depends on how many of the others are still being received.
-    uploads = {
+    writes = {
         "MULTI": (lambda i: [("MULTI",), *[("SISMEMBER", f"set{i}", VALUE)] * COUNT, ("EXEC",)], [1] * COUNT),
         "one large request": (lambda i: [("SMISMEMBER", f"set{i}", *[VALUE] * COUNT)], [1] * COUNT),
     }
@@ -159,9 +159,9 @@ def body():
             client.pipeline([("SADD", f"set{i}", VALUE) for i in range(CLIENTS)])
             check_equal(client.call("SET", "large", large, "NX"), "OK", "SET as a transaction")
             check_equal(client.call("SET", "large", large), "OK", "SET")
-        for name, (commands_of, expected) in {**reads, **uploads}.items():
+        for name, (commands_of, expected) in {**reads, **writes}.items():
             served = run_load(cluster, cluster[0], name, commands_of, expected)
-            check(served > 0 or name in uploads, f"{name}: one of the commands finishes")
+            check(served > 0 or name in writes, f"{name}: one of the commands finishes")
             with cluster[0].connect(60) as client:
                 check(client.pipeline(commands_of(0))[-1] == expected, f"{name}: it finishes on an idle node")
         check_waiting_requests(cluster[0])

@@ -335,7 +335,8 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
         const struct memory_record *payload =
             append_payload(memory, range, &found[count - 1], arena);
         if (record->is_unreadable || (payload != NULL && payload->is_unreadable)) {
-            found[count - 1].value = (struct bytes){NULL, 0}; /* The entry is the end of the gap. */
+            found[count - 1].value =
+                (struct bytes){NULL, 0}; /* The entry is the end of the unreadable range. */
             *entries = found;
             *entries_count = count;
             *more = true;

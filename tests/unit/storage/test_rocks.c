@@ -591,9 +591,9 @@ START_TEST(bad_block_is_reported_and_never_a_short_answer)
 }
 END_TEST
 
-/* Scan the keys of batches 0 to 99 past all gaps, and return their number. Each of the others must
- * lie in a gap. */
-static unsigned scan_past_gaps(struct storage *storage)
+/* Scan the keys of batches 0 to 99 past all unreadable ranges, and return their number. Each of the
+ * others must lie in an unreadable range. */
+static unsigned scan_past_unreadable_ranges(struct storage *storage)
 {
     struct storage_range range = {.entries_max = 10000, .bytes_max = SIZE_MAX};
     struct arena arena;
@@ -634,7 +634,7 @@ START_TEST(store_with_a_bad_block_keeps_its_other_records_and_takes_writes)
     write_one_table_file();
     ck_assert_int_eq(change_files(".sst", flip_a_third_in), 1);
     struct storage *storage = open_store();
-    unsigned found = scan_past_gaps(storage);
+    unsigned found = scan_past_unreadable_ranges(storage);
     ck_assert_uint_gt(found, 80 * BATCH);
     ck_assert_uint_lt(found, 100 * BATCH);
     ck_assert_int_eq(rocks_compact(storage), ERR_IO);
@@ -664,7 +664,7 @@ START_TEST(store_opens_with_a_changed_bit_in_the_metadata_of_a_table)
         storage_stats(storage, &stats);
         noticed += stats.has_corrupt_file;
         (void)get_many_of_batches(storage);
-        (void)scan_past_gaps(storage);
+        (void)scan_past_unreadable_ranges(storage);
         storage_close(storage);
         ck_assert_int_eq(change_files(".sst", flip_a_bit), 1);
     }
@@ -693,7 +693,7 @@ START_TEST(store_opens_with_a_footer_that_points_beyond_its_file)
     for (flip_from_end = 44; flip_from_end <= 53; flip_from_end++) {
         ck_assert_int_eq(change_files(".sst", flip_in_footer), 1);
         struct storage *storage = open_store();
-        (void)scan_past_gaps(storage);
+        (void)scan_past_unreadable_ranges(storage);
         storage_close(storage);
         ck_assert_int_eq(change_files(".sst", flip_in_footer), 1);
     }

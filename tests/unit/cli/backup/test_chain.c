@@ -218,7 +218,8 @@ static bool damage(const struct location_file *file)
     return true;
 }
 
-/* Check that each key is current, or else absent and in a gap. Return the number of the latter. */
+/* Check that each key is current, or else absent and in an unreadable range. Return the number of
+ * the latter. */
 static unsigned check_salvage(const struct layer *layer)
 {
     const struct state *state = &world.snapshots[layer->name.time_ms];
@@ -230,7 +231,7 @@ static unsigned check_salvage(const struct layer *layer)
 
     ck_assert(chain_new_partial(&world.layers, layer, &chain) == LOCATION_OK);
     struct chain_pass *pass = chain_pass_new(chain, MANIFEST_KEYS, NULL);
-    chain_pass_skip_gaps(pass, losses);
+    chain_pass_skip_unreadable(pass, losses);
     bool has_key = chain_pass_next(pass, &key, &object);
     for (unsigned i = 0; i < KEYS; i++) {
         if (has_key && bytes_equal(key, world.keys[i])) {
@@ -247,7 +248,7 @@ static unsigned check_salvage(const struct layer *layer)
     return lost_count;
 }
 
-TEST(damage_never_revives_a_record_and_each_lost_key_is_in_a_gap)
+TEST(damage_never_revives_a_record_and_each_lost_key_is_in_an_unreadable_range)
 {
     unsigned lost_count = 0;
 
@@ -434,7 +435,7 @@ TEST(scratch_space_has_the_same_bytes_in_memory_and_in_a_file)
 }
 
 UNIT_MAIN(each_snapshot_has_the_state_of_its_time,
-          damage_never_revives_a_record_and_each_lost_key_is_in_a_gap,
+          damage_never_revives_a_record_and_each_lost_key_is_in_an_unreadable_range,
           a_large_record_goes_to_temporary_space_unless_it_is_replaced,
           a_manifest_that_expands_too_much_is_neither_read_nor_written,
           a_manifest_that_no_writer_makes_is_refused,
