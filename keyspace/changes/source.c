@@ -236,7 +236,7 @@ static void end_listing(struct changes_response *response)
     respond(response, true /* has_moved */);
 }
 
-/* -- Rule 2: reading the keys. */
+/* -- Reading each key with a majority (rule 2 of model/changes_model.py). */
 
 static void read_keys(struct changes_response *response);
 
@@ -346,7 +346,7 @@ static struct changed_key *add_key(struct changes_response *response, struct byt
     return &response->keys[response->keys_count++];
 }
 
-/* -- Rule 1: the keys of the log. */
+/* -- The keys of the log, and the detection of a gap (rule 1 of model/changes_model.py). */
 
 static uint16_t flushed_by(struct bytes key)
 {
@@ -439,8 +439,8 @@ static void on_log(void *context, uint64_t token, const void *answer)
         take_cursor_writes(response);
     }
     take_closing(response);
-    /* The log has ended without some writes that the cursor lacks. Going on would skip them, so
-     * another replica must be asked (rule 1). */
+    /* The log has ended without some writes that the cursor lacks. That is a gap (rule 1 of
+     * model/changes_model.py). Going on would skip them, so another replica must be asked. */
     bool has_gap = response->is_last &&
                    !dotset_covers(&response->listed, &vnode_of(response)->vector) &&
                    !MUTANT(changes_gap_ignored);
@@ -469,7 +469,7 @@ static void read_log(struct changes_response *response, uint64_t block)
     log_archive_list(response->source->vnodes, &query, (struct callback){on_log, response, 0});
 }
 
-/* -- Rules 3 and 4: all keys of some databases. */
+/* -- Listing all keys of some databases (rules 3 and 4 of model/changes_model.py). */
 
 static bool is_listed(const struct changes_response *response, unsigned database)
 {
@@ -503,7 +503,8 @@ static bool has_dots_of_cursor(const struct changes_response *response)
 
 /* Return true if a majority has this replica's range tombstones. A listing omits the keys that they
  * have removed. If a flush that only this replica has were then lost, the consumer would never get
- * those keys (rule 4). */
+ * those keys. A listing therefore waits until a majority has the flushes (rule 4 of
+ * model/changes_model.py). */
 static bool majority_has_flushes(const struct changes_response *response)
 {
     const struct env *env = response->source->env;
@@ -542,7 +543,8 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
         fail(response, OUTCOME_NO_QUORUM);
         return;
     }
-    /* A flush that has arrived during the scan hides keys too, and may yet be lost (rule 4). */
+    /* A flush that has arrived during the scan hides keys too, and may yet be lost. The listing
+     * waits for a majority of that flush as well (rule 4 of model/changes_model.py). */
     if (vnode_of(response)->range_tombstones_sequence > response->source->vnodes->commit->durable ||
         !majority_has_flushes(response)) {
         respond(response, false /* has_moved */);
@@ -602,15 +604,16 @@ static void begin_listing(struct changes_response *response)
         return;
     }
     if (!has_dots_of_cursor(response)) {
-        /* This replica cannot list the writes that it lacks. The cursor gives up their dots, so
-         * that the log brings them after the listing (rule 3). */
+        /* A listing uses only this replica's records (rule 3 of model/changes_model.py). The cursor
+         * gives up the dots that the replica lacks, so that the log brings them later. */
         dotset_intersect(&response->cursor.dots, &vnode_of(response)->vector);
         respond(response, true /* has_moved */);
         return;
     }
     response->scanned_to = response->cursor.position;
     /* This replica has counted toward the majority, but a crash can still undo a flush that is not
-     * durable here (rule 4). */
+     * durable here. A listing waits until a majority has the flushes (rule 4 of
+     * model/changes_model.py). */
     if (flushed > commit->durable) {
         group_commit_wait(commit, flushed,
                           (struct durable_waiter){.on_durable = on_durable, .context = response});

@@ -96,7 +96,7 @@ static uint64_t deadline_ns(const struct page_reclaim *reclaim)
     return reclaim->all->env->now.ns + TIMEOUT_MS * NS_PER_MS;
 }
 
-/* -- Rule 7: the pages. */
+/* -- Deleting the pages (rule 7 of model/collection_model.py). */
 
 static uint16_t partition_of_pages(const struct page_reclaim *reclaim)
 {
@@ -126,8 +126,9 @@ static void on_pages_deleted(void *context, uint64_t token, const struct txn_com
         reclaim->all->env->stats.page_gc_pages_deleted += reclaim->pages_count;
         next_batch(reclaim);
     } else if (result->blocker != QUORUM_MEMBER_NONE) {
-        /* The descriptor is locked, so a transaction may be storing these pages and about to commit
-         * (rule 8). The collection is checked again later. */
+        /* The descriptor is locked, so a transaction may be storing these pages by direct writes
+         * (rule 8 of model/collection_model.py), and be about to commit. The collection is checked
+         * again later. */
         end(reclaim, false /* is_complete */);
     } else {
         retry(reclaim);
@@ -253,7 +254,7 @@ static void scan_pages(struct page_reclaim *reclaim)
     range_scan(env, (struct scan_waiter){on_scanned, reclaim, 0}, range);
 }
 
-/* -- Rule 6: the descriptor. */
+/* -- Deleting the descriptor (rule 6 of model/collection_model.py). */
 
 static void on_descriptor_deleted(void *context, uint64_t token,
                                   const struct txn_commit_result *result)

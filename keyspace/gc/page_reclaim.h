@@ -1,9 +1,10 @@
 /* keyspace/gc/page_reclaim.h - proves that a collection has ended, and deletes its pages.
  *
- * This module implements rules 6 and 7 of model/collection_model.py. Local records only suggest
- * what to delete. The descriptor is deleted once its key is proved to hold no head with its id, and
- * each batch of pages is deleted by a transaction that finds the descriptor absent. A reclaim can
- * therefore stop at any step, and any number of nodes can repeat it. Pure. */
+ * This module implements the deletion of the descriptor and of the pages (rules 6 and 7 of
+ * model/collection_model.py). Local records only suggest what to delete. The descriptor is deleted
+ * once its key is proved to hold no head with its id, and each batch of pages is deleted by a
+ * transaction that finds the descriptor absent. A reclaim can therefore stop at any step, and any
+ * number of nodes can repeat it. Pure. */
 #pragma once
 
 #include "base/timers.h"

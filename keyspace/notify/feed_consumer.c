@@ -152,7 +152,8 @@ static void open_links(struct feed_consumer *consumer)
     }
 }
 
-/* Rule 3. The timer raises the events. */
+/* When a feed breaks, the clients drop everything (rule 3 of model/tracking_model.py). The timer
+ * raises the events. */
 static void break_link(struct feed_consumer *consumer, struct feed_link *link)
 {
     ASSERT(is_usable(link));
@@ -178,7 +179,8 @@ static bool is_set_covered(const struct feed_consumer *consumer, const struct re
                                         : 2 * open > set->count;
 }
 
-/* Rule 4. While a partition moves, every request still needs a quorum of the old replicas. */
+/* A value is cached only if the feeds meet every read quorum (rule 4 of model/tracking_model.py).
+ * While a partition moves, every request still needs a quorum of the old replicas. */
 static bool is_covered(const struct feed_consumer *consumer, uint16_t partition)
 {
     return is_set_covered(consumer, placement_authoritative_set(consumer->env, partition));
@@ -247,7 +249,8 @@ static void raise_losses(struct feed_consumer *consumer)
     }
 }
 
-/* Rule 8. Return true if no client relies on the feed, and no round waits for it. */
+/* An idle feed needs no pings (rule 8 of model/tracking_model.py). Return true if no client relies
+ * on the feed, and no round waits for it. */
 static bool is_idle(const struct feed_consumer *consumer, const struct feed_link *link)
 {
     return link->may_idle && !is_watching(consumer, link) && !link->has_targets &&
@@ -323,8 +326,9 @@ void feed_consumer_on_member(struct feed_consumer *consumer, uint16_t member)
     }
 }
 
-/* Rule 5. The new replicas do not know the keys, and do not report the writes that they copy. The
- * clients with prefixes are told with the next pings, so that many moves cause few messages. */
+/* When a partition moves, the clients drop everything (rule 5 of model/tracking_model.py). The new
+ * replicas do not know the keys, and do not report the writes that they copy. The clients with
+ * prefixes are told with the next pings, so that many moves cause few messages. */
 static void on_replicas(void *context, uint16_t partition)
 {
     struct feed_consumer *consumer = context;
@@ -429,7 +433,8 @@ static struct write *write_of(struct feed_consumer *consumer, const struct messa
     return write;
 }
 
-/* Rule 6. A client that is told of a write reads the key again, and must not get the old value. */
+/* BCAST announces a write when every read quorum sees it (rule 6 of model/tracking_model.py). A
+ * client that is told of a write reads the key again, and must not get the old value. */
 static bool is_visible(const struct feed_consumer *consumer, const struct write *write,
                        uint16_t partition)
 {
@@ -483,8 +488,9 @@ static void on_pong(struct feed_consumer *consumer, struct feed_link *link,
     end_rounds(consumer);
 }
 
-/* Rule 9. A renewal extends the lease only if the member has received all requests. A future time
- * shows that the member's clock runs too fast, and is not used. */
+/* A renewal extends the lease only if the member has received all requests (rule 9 of
+ * model/tracking_model.py). A future time shows that the member's clock runs too fast, and is not
+ * used. */
 static void on_renewal(struct feed_consumer *consumer, uint16_t member,
                        const struct message_feed *renewal)
 {
@@ -546,7 +552,8 @@ static void receive(struct feed_consumer *consumer, uint16_t from, uint64_t id,
     if (link == NULL || !is_usable(link) || link->id != id) {
         return;
     }
-    if (item->sequence != ++link->received) { /* Rule 2. */
+    /* A missing number breaks the feed (rule 2 of model/tracking_model.py). */
+    if (item->sequence != ++link->received) {
         break_link(consumer, link);
     } else {
         on_item(consumer, from, item);

@@ -241,8 +241,9 @@ static struct feed *largest_feed(const struct feeds *feeds)
     return largest;
 }
 
-/* Rule 1. A replica that has answered the read had a hybrid clock of at least `since` then, so a
- * change that it has applied afterwards has one too. */
+/* A recent change is reported when its key is added (rule 1 of model/tracking_model.py). A replica
+ * that has answered the read had a hybrid clock of at least `since` then, so a change that it has
+ * applied afterwards has one too. */
 static void add_key(struct feeds *feeds, struct feed *feed, uint16_t partition, uint64_t hash,
                     uint64_t since)
 {
@@ -317,8 +318,9 @@ static void on_ping(struct feeds *feeds, struct feed *feed, const struct message
                   .kind = FEED_PONG, .hash = ping->hash, .number = ping->number, .may_idle = true});
 }
 
-/* Rule 9. A renewal can be delayed for any time, so its lease cannot count from its arrival. It
- * names a time that the member's clock has certainly reached by now. */
+/* A replica renews the lease unasked (rule 9 of model/tracking_model.py). A renewal can be delayed
+ * for any time, so its lease cannot count from its arrival. It names a time that the member's clock
+ * has certainly reached by now. */
 static void send_renewals(void *context, struct timer *timer)
 {
     struct feeds *feeds = context;
@@ -391,7 +393,8 @@ void feeds_on_message(struct feeds *feeds, uint16_t from, const struct message *
         if (message->track.kind == TRACK_PING) {
             send_broken(feeds, from, message->request);
         }
-    } else if (message->track.sequence != ++feed->received) { /* Rule 2. */
+    } else if (message->track.sequence != ++feed->received) {
+        /* A missing number breaks the feed (rule 2 of model/tracking_model.py). */
         break_feed(feeds, feed);
     } else {
         on_request(feeds, feed, message);

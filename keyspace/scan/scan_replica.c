@@ -645,7 +645,8 @@ static void on_unlocked(void *context, const struct lock_waiter *waiter)
     }
 }
 
-/* Rule 19 of model/txn_model.py: a key that a transaction has created may be in no record yet. */
+/* A scan waits for the locks in its range (rule 19 of model/txn_model.py), because a key that a
+ * transaction has created may be in no record yet. */
 static struct lock_filter awaited_locks(uint8_t database, uint64_t position, uint64_t position_end)
 {
     return (struct lock_filter){.database = database,

@@ -83,7 +83,8 @@ static bool is_in_partition(const struct snapshot_changes *changes, struct bytes
            key_slot(key) < first_slot(changes, 1);
 }
 
-/* A flush does not name the keys that it deletes, so its databases are read whole (rule 4). */
+/* A flush does not name the keys that it deletes, so its databases are read whole (rule 4 of
+ * model/increment_model.py). */
 static void add_flush(struct snapshot_changes *changes, uint8_t database)
 {
     changes->replaced |=
@@ -156,7 +157,7 @@ static void make_prefixes(struct snapshot_changes *changes)
 
 /* Choose the log to read next, or end the listing. If all logs have ended and a new dot was in none
  * of them, its key is unknown. The partition is then read whole, or the increment would lack that
- * write (rule 2). */
+ * write. The key of each new dot must be read (rule 2 of model/increment_model.py). */
 static void proceed(struct snapshot_changes *changes)
 {
     bool is_covered = dotset_covers(&changes->covered, &changes->vector);
@@ -185,7 +186,8 @@ static void proceed(struct snapshot_changes *changes)
 /* Read repair can store a write whose dot is in no vector, and so in no log. Add the keys of these
  * orphans, and the databases of new flushes. A copy's list of orphans can be incomplete, so give up
  * if it has stored a dot that is in no vector, is not listed, and was not already in `explained` at
- * the earlier snapshot (rule 3). */
+ * the earlier snapshot. Writes that are visible without a dot in any vector must be read too (rule
+ * 3 of model/increment_model.py). */
 static void add_orphans(struct snapshot_changes *changes, struct dotset *explained)
 {
     dotset_join(explained, &changes->vector);
@@ -242,7 +244,8 @@ void snapshot_changes_init(struct snapshot_changes *changes, const struct snapsh
         dotset_join(&changes->vector, &state_of(changes, i)->vector);
     }
     /* If the cursor has a dot that no copy has, the backup may hold a write that the cluster has
-     * lost. No log names its key, so only a whole read removes it from the backup (rule 1). */
+     * lost. No log names its key, so only a whole read removes it from the backup. An increment
+     * needs an exact cursor that the vectors cover (rule 1 of model/increment_model.py). */
     if (cursor_decode(encoded, &cursor) && cursor.is_exact &&
         (dotset_covers(&changes->vector, &cursor.vector) || MUTANT(increment_keeps_lost_write))) {
         dotset_copy(&changes->covered, &cursor.vector);
@@ -315,7 +318,7 @@ void snapshot_changes_wait(struct snapshot_changes *changes)
     proceed(changes);
 }
 
-/* -- The next cursor: rule 5. */
+/* -- The next cursor (rule 5 of model/increment_model.py). */
 
 void snapshot_changes_note(struct snapshot_changes *changes, struct bytes key,
                            const struct object *object, bool is_partial)

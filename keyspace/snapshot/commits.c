@@ -63,7 +63,7 @@ static void add_entries(struct load *load, unsigned source)
     }
 }
 
-/* -- Deciding: rule 3. */
+/* -- Deciding each attempt from all copies (rule 3 of model/snapshot_model.py). */
 
 static bool is_voter(const struct snapshot_description *copy, const struct attempt_header *header,
                      const struct attempt_group *group)
@@ -76,7 +76,8 @@ static bool is_voter(const struct snapshot_description *copy, const struct attem
 /* Return true if the member has copied one of the attempt's partitions since the attempt began, in
  * a move or after losing its log. The sources of that copy have waited for their locks and handed
  * over their commits, but not their aborts. If the member knows of no commit, there will thus be
- * none, whatever votes other members still hold (rule 13 of model/txn_model.py). */
+ * none, whatever votes other members still hold. This is the answer of a successor (rule 13 of
+ * model/txn_model.py). */
 static bool is_successor(const struct snapshot_description *copy,
                          const struct attempt_header *header)
 {
@@ -144,7 +145,7 @@ static bool has_committed(const struct snapshot_sources *sources, const struct a
     return !attempt->header->is_two_round && is_unanimous(sources, attempt);
 }
 
-/* -- Reading the writes: rule 4. */
+/* -- Reading the writes of committed attempts (rule 4 of model/snapshot_model.py). */
 
 /* Return true if the attempt has committed, and the source still has its locks. */
 static bool must_apply(const struct attempt *attempt, unsigned source)

@@ -2,10 +2,10 @@
  * holds the writes of those that have committed.
  *
  * A transaction can be acknowledged while its writes are only in the logs of its voters. The
- * records alone would then lack it, or have a part of it (rules 3 and 4 of
- * model/snapshot_model.py). Each attempt is decided once, from the descriptions of
- * all sources, so a source that fails later changes no outcome. A write is in memory once, however
- * many sources have it locked. Pure. */
+ * records alone would then lack it, or have a part of it. The reader therefore decides attempts and
+ * applies their writes (rules 3 and 4 of model/snapshot_model.py). Each attempt is decided once,
+ * from the descriptions of all sources, so a source that fails later changes no outcome. A write is
+ * in memory once, however many sources have it locked. Pure. */
 #pragma once
 
 #include "keyspace/snapshot/sources.h"

@@ -4,7 +4,8 @@
  * A *source* is one member's snapshot; the caller numbers the sources from 0. A *copy* is what one
  * source has of a partition. A *snapshot quorum* is enough copies to meet every write quorum, so it
  * has every acknowledged write. All usable copies are read, so that writes with a lower W are found
- * too (rules 2 and 5 of model/snapshot_model.py). Pure. */
+ * too. These are the rules for the snapshot quorum and for merging its copies (rules 2 and 5 of
+ * model/snapshot_model.py). Pure. */
 #pragma once
 
 #include "keyspace/snapshot/description.h"

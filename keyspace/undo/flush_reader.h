@@ -71,9 +71,11 @@ struct flush_reader {
 /* From the best result to the worst. */
 enum flush_read {
     FLUSH_READ_DONE,
-    FLUSH_READ_OVERTAKEN, /* Rule 9. All keys have been visited. */
-    FLUSH_READ_LACKING,   /* Too few replicas have a copy. Some keys may have been visited. */
-    FLUSH_READ_STOPPED,   /* The visitor has returned false. */
+    /* All keys have been visited, but the copies suffice only with overtaken ones, so the result is
+     * uncertain (rule 9 above). */
+    FLUSH_READ_OVERTAKEN,
+    FLUSH_READ_LACKING, /* Too few replicas have a copy. Some keys may have been visited. */
+    FLUSH_READ_STOPPED, /* The visitor has returned false. */
 };
 
 /* Receives a stored key and its versions, which may all be deleted or expired. Both are valid

@@ -464,7 +464,7 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
-/* -- The arrival of a flush: rules 1 and 2. */
+/* -- The arrival of a flush, in order or late (rules 1 and 2 of kept_flushes.h). */
 
 static bool overlaps(const struct range_tombstone *range, uint8_t database)
 {
@@ -777,7 +777,7 @@ static void on_commit(struct kept_flushes *kept, struct bytes key, const struct 
                     database_bits(key_database(key)), version->timestamp);
 }
 
-/* -- Pages: rules 4 and 5. */
+/* -- Entries for the pages of collections (rules 4 and 5 of kept_flushes.h). */
 
 static const struct version *value_of(const struct object *object)
 {
@@ -862,7 +862,8 @@ static void reply(struct callback waiter, struct buf *body)
     buf_release(body);
 }
 
-/* Rule 3. Return true if a transaction may yet commit below the flush. */
+/* Return true if a transaction may yet commit below the flush. Its versions then get entries too
+ * (rule 3 of kept_flushes.h). */
 static bool awaits_commit(const struct kept_flushes *kept, struct kept_entry *entry)
 {
     if (entry->lock_serial == 0) { /* The start has taken the locks again. */

@@ -100,7 +100,8 @@ bool undo_is_present(const struct flush_copy *copy)
 /* What some of the copies of a part amount to. */
 struct tally {
     bool meets_every_quorum;
-    bool suffices; /* Rule 6. */
+    /* The copies are enough to read the part (rule 6 of model/flush_undo_model.py). */
+    bool suffices;
 };
 
 static struct tally tally_of(const struct flush_part *part,
@@ -179,9 +180,11 @@ bool undo_precedes(const struct version *version, const struct range_tombstone *
            version->kind == VERSION_CONVERGENT;
 }
 
-/* Rule 7. A copy that has missed a delete still has the deleted version. The only sign may be
- * another copy that had applied the version and no longer held it. But that copy may instead have
- * missed the flush and taken a later write, so it is believed only if the rest do not suffice. */
+/* A version that another copy covers and lacks does not count (rule 7 of
+ * model/flush_undo_model.py). A copy that has missed a delete still has the deleted version. The
+ * only sign may be another copy that had applied the version and no longer held it. But that copy
+ * may instead have missed the flush and taken a later write, so it is believed only if the rest do
+ * not suffice. */
 static bool is_replaced(const struct flush_part *part, struct dot dot, struct arena *arena)
 {
     struct flush_part rest = *part;
@@ -213,7 +216,8 @@ struct object undo_merge(const struct flush_part *part, struct bytes key, struct
             }
         }
     }
-    /* Rule 8. A replica that has missed an earlier flush has set the keys of that one aside too. */
+    /* The earlier flushes of all copies apply (rule 8 of model/flush_undo_model.py). A replica that
+     * has missed an earlier flush has set the keys of that one aside too. */
     for (unsigned i = 0; i < part->count; i++) {
         kept_flush_apply_earlier(&part->copies[i].kept, key, &merged, arena);
     }

@@ -51,16 +51,20 @@ bool undo_needs_entry(const struct kept_flush *flush, struct bytes key, const st
 bool undo_is_present(const struct flush_copy *copy);
 /* Return true if a copy is present and complete, and has no corrupt entry of the current key. */
 bool undo_is_readable(const struct flush_copy *copy);
-/* Rule 6. Return true if the copies for which `counts` holds suffice to read the part. */
+/* Return true if the copies for which `counts` holds suffice to read the part (rule 6 of
+ * model/flush_undo_model.py). */
 bool undo_copies_suffice(const struct flush_part *part, bool (*counts)(const struct flush_copy *));
-/* Rule 9. Return true if the readable copies show that no key is missing. */
+/* Return true if the readable copies show that no key is missing, so that the result is certain
+ * (rule 9 of model/flush_undo_model.py). */
 bool undo_is_certain(const struct flush_part *part);
 /* Return true if a reader must wait for the sweep of further copies. */
 bool undo_must_wait(const struct flush_part *part);
 /* Return the number of keys of a part according to the replica that was least behind. */
 uint64_t undo_count_keys(const struct flush_part *part);
-/* Rule 8. Return true if a version in an entry was written before the flush `range`. */
+/* Return true if a version in an entry was written before the flush `range`. Later versions do not
+ * count (rule 8 of model/flush_undo_model.py). */
 bool undo_precedes(const struct version *version, const struct range_tombstone *range);
-/* Rules 7 and 8. Return what `key` held at the flush, given the objects of the readable copies. The
- * result has memory from `arena`, and borrows their payloads. */
+/* Return what `key` held at the flush, given the objects of the readable copies. Versions that were
+ * replaced, flushed earlier or written later do not count (rules 7 and 8 of
+ * model/flush_undo_model.py). The result has memory from `arena`, and borrows their payloads. */
 struct object undo_merge(const struct flush_part *part, struct bytes key, struct arena *arena);

@@ -51,7 +51,7 @@ struct heartbeat {
     struct barriers *barriers;
     struct member_health *health;
 
-    uint64_t turn;    /* The number of the last turn of rule 2. */
+    uint64_t turn;    /* The last turn in which a quiet link got a PING (rule 2 above). */
     uint64_t news_ns; /* Each member needs a PING that is sent after this time. */
     struct heartbeat_state {
         uint64_t actor_gc;

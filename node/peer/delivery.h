@@ -1,7 +1,8 @@
 /* node/peer/delivery.h - holds a pub/sub message until those that it follows have been delivered.
  *
- * Rules 4, 6 and 7 of model/message_order_model.py. The messages of writes to one key come from the
- * nodes of their clients, and so can arrive in any order. A message that is missing after
+ * The module follows the rules for holding a publication and for giving up a missing one (rules 4,
+ * 6 and 7 of model/message_order_model.py). The messages of writes to one key come from the nodes
+ * of their clients, and so can arrive in any order. A message that is missing after
  * PUBLICATION_WAIT_MS is passed over once no live node can still send it, and so is one for which
  * there is no room to wait. */
 #pragma once

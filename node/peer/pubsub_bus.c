@@ -211,8 +211,9 @@ static uint64_t read_kept(struct reader *in, struct control_publish *publish)
     return published_ns;
 }
 
-/* Rules 7 to 9. These messages had room in the window when they were kept. The loss of a
- * connection can resume a publisher before pubsub_bus_on_closed has discarded them. */
+/* Send the kept messages, in order and with their age (rules 7 to 9 of
+ * model/message_routing_model.py). These messages had room in the window when they were kept. The
+ * loss of a connection can resume a publisher before pubsub_bus_on_closed has discarded them. */
 static void send_kept(struct pubsub_bus *bus, uint16_t member)
 {
     struct pubsub_unwanted *unwanted = &bus->streams[member].unwanted;
@@ -231,7 +232,8 @@ static void send_kept(struct pubsub_bus *bus, uint16_t member)
     unwanted->kept_cost = 0;
 }
 
-/* Rules 1 and 2. */
+/* A lease lets the node discard the messages that were published before its end (rules 1 and 2 of
+ * model/message_routing_model.py). */
 static void on_lease(struct pubsub_unwanted *unwanted, uint64_t asked_ns)
 {
     struct buf kept = unwanted->kept;
@@ -461,7 +463,8 @@ static void publish_small(struct pubsub_bus *bus, const struct publication *publ
                                             .channel = publication->channel,
                                             .message = publication->message,
                                             .order = publication->order};
-    bool is_for_all = publication->order.id != 0; /* Rule 6. */
+    /* A message with an id is never omitted (rule 6 of model/message_routing_model.py). */
+    bool is_for_all = publication->order.id != 0;
     uint64_t published_ns = is_for_all ? 0 : node_env_read_clock_ns(bus->env);
 
     for (uint16_t i = 0; i < bus->members->count; i++) {

@@ -21,7 +21,8 @@
  *
  * Every message passes through delivery.h, also on the node that publishes it. Each PONG reports up
  * to which time its sender has published the messages of its transactions. That tells a late
- * message from a lost one (rules 6 and 8 of model/message_order_model.py). */
+ * message from a lost one, and so when a publication may be given up or forgotten (rules 6 and 8 of
+ * model/message_order_model.py). */
 #pragma once
 
 #include "node/peer/barrier.h"

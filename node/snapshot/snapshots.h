@@ -3,10 +3,11 @@
  *     FREE -> REQUESTED -> HOLDING -> OPEN -> FREE
  *                             \-----> FREE  (the barrier's lease has expired)
  *
- * Rule 1 of model/snapshot_model.py. Every vote and every acknowledgement waits until its write is
- * durable. A barrier therefore only withholds the news that commits after the snapshot are durable;
- * to the rest of the node, the disk is briefly slow. The lease is a quarter of request-timeout-ms,
- * so a client that stalls or dies makes no request fail.
+ * A member holds a barrier until all copies are made (rule 1 of model/snapshot_model.py). Every
+ * vote and every acknowledgement waits until its write is durable. A barrier therefore only
+ * withholds the news that commits after the snapshot are durable; to the rest of the node, the disk
+ * is briefly slow. The lease is a quarter of request-timeout-ms, so a client that stalls or dies
+ * makes no request fail.
  *
  * A connection has at most one snapshot and one read in flight. The snapshot is released when the
  * connection closes, or has not used it for a minute. The clients of SYNC read at any pace, so they

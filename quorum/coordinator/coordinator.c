@@ -198,9 +198,10 @@ static bool admission_after_load(struct coordinator *coordinator, struct request
            (err == OK || handle_unreadable(coordinator, request, local));
 }
 
-/* Rule 25 of model/txn_model.py. Another copy of the version may have been acknowledged and deleted
- * since, and the tombstone collected. A version that is outranked here is complete as soon as W
- * replicas have the higher one, which a read ensures. */
+/* A forwarded write can be issued as several copies (rule 25 of model/txn_model.py). Another copy
+ * of the version may have been acknowledged and deleted since, and the tombstone collected. A
+ * version that is outranked here is complete as soon as W replicas have the higher one, which a
+ * read ensures. */
 static bool admission_of_copy(struct coordinator *coordinator, struct request *request,
                               const struct local_record *local)
 {

@@ -120,7 +120,7 @@ struct new_version edit_build_ttl(struct coordinator *coordinator, struct reques
     return edit_build(coordinator, request, found);
 }
 
-/* -- Compaction: rule 10 of model/convergent_model.py.
+/* -- Compaction of a collection (rule 10 of model/convergent_model.py).
  *
  * A tombstone deletes concurrent writes, and any replica may have extended the TTL. A compaction
  * therefore acts only if all replicas hold the same versions. Every later write then has a higher

@@ -128,14 +128,14 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
     }
 }
 
-/* -- The locks of transactions: rule 19 of model/txn_model.py.
+/* -- A read waits for the locks of transactions (rule 19 of model/txn_model.py).
  *
  * Every replica that a read asks waits for its own locks, and so does this node. The time of the
  * read stays that of its arrival: a transaction that locks the key later finds that time passed.
  *
- * A write would have to wait for its acknowledgements (rule 21). It waits for this node's locks
- * before it has a rank instead, because it can then still move to another replica, or fail for
- * certain (model/lock_wait_model.py). */
+ * A write would have to wait for its acknowledgements, which locks delay (rule 21 of
+ * model/txn_model.py). It waits for this node's locks before it has a rank instead, because it can
+ * then still move to another replica, or fail for certain (model/lock_wait_model.py). */
 
 static enum read_locks locks_of(const struct request *request)
 {

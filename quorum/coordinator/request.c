@@ -126,7 +126,8 @@ static struct request *allocate(struct coordinator *coordinator)
     return request;
 }
 
-/* Rule 4 of model/region_model.py: a flush is global, but regional reads must see it too. */
+/* A flush is global, but regional reads must see it too. Its quorum therefore includes a majority
+ * of the client's region (rule 4 of model/region_model.py). */
 static enum round_scope scope_of(const struct op *op)
 {
     if (!op->regional || op->kind == OP_EXPLAIN || op->kind == OP_BULK_WRITE) {

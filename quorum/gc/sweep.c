@@ -141,8 +141,9 @@ static void start_delete(struct sweep *sweep, const struct op *op)
  * so. Every replica schedules another visit first, which repeats the attempt if it has failed, was
  * interrupted by a crash, or has become the task of another replica.
  *
- * Rule 5 of model/region_model.py: another region may have extended the TTL with a regional write,
- * so all replicas are queried. While that cannot succeed, the key waits in the backlog. */
+ * The deletion of an expired counter queries all replicas (rule 5 of model/region_model.py),
+ * because another region may have extended the TTL with a regional write. While that cannot
+ * succeed, the key waits in the backlog. */
 static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes key)
 {
     struct op op = {.kind = OP_DELETE_EXPIRED, .timeout_ms = DELETE_TIMEOUT_MS, .key = key};
@@ -191,7 +192,8 @@ static void delete_with_all(struct sweep *sweep, struct bytes key, bool compacts
 
 /* Return true if a transaction may yet write the key below one of its tombstones, because the
  * tombstone is recent or the key is locked. If the tombstone were collected, that write would bring
- * the deleted key back (rules 10 and 24 of model/txn_model.py). */
+ * the deleted key back. These are the conditions for collecting a dead version (rules 10 and 24 of
+ * model/txn_model.py). */
 static bool must_outrank_writes(const struct sweep *sweep, struct bytes key,
                                 const struct object *object)
 {

@@ -44,9 +44,9 @@ struct attempt_group {
 
 struct attempt_header {
     struct attempt_id id;
-    bool is_two_round; /* Rule 7. */
+    bool is_two_round; /* It commits only through ballot 0, not by votes alone (rule 7). */
     bool is_sole;      /* The attempt has one key, so plain writes do not wait for it (rule 21). */
-    bool only_reads;   /* Rule 16. */
+    bool only_reads;   /* A read-only attempt takes no locks and logs nothing (rule 16). */
     int64_t time_ms;   /* Unix ms. The keys that were read as absent had expired by then. */
     uint64_t publication; /* The id of the last one of its programs, or 0. */
     struct attempt_voter *voters;
@@ -54,8 +54,8 @@ struct attempt_header {
     uint16_t voters_count, groups_count;
 };
 
-/* What an attempt says about a job (rule 17). All three are readings of the origin's hybrid clock.
- */
+/* What an attempt says about a job, which is a forwarded command that may write (rule 17). All
+ * three are readings of the origin's hybrid clock. */
 struct attempt_job {
     uint64_t sent;  /* The latest sending. */
     uint64_t floor; /* The origin waits for no job with a lower stamp. */
@@ -68,7 +68,7 @@ struct attempt_item {
     uint32_t index; /* Ascends through all parts of the attempt. */
     uint16_t group;
     bool reads, writes;
-    bool is_exclusive; /* Rule 4c. */
+    bool is_exclusive; /* Its lock conflicts with every other lock of the key (rule 4c). */
 
     /* What was read, as in struct txn_record. */
     bool was_live;
@@ -86,7 +86,7 @@ struct attempt_item {
     struct attempt_job job;
 };
 
-/* The dot that an issuer has given to the version of an item (rule 10). */
+/* The dot that an issuer has given to the version of an item when applying it (rule 10). */
 struct attempt_dot {
     uint32_t index;
     struct dot dot; /* Zero: the issuer's record had a higher version. */

@@ -17,8 +17,9 @@ enum { WRITER_SIZE = 24, BUCKETS_MIN = 16 };
 struct ttl {
     uint64_t timestamp, actor; /* Of the command. The timestamp is 0 if there was none. */
     int64_t expiry_ms;         /* 0: the command has removed the TTL. */
-    int64_t since_ms;          /* When the unbroken series of updates began (rule 9). */
-    uint64_t carrier;          /* The timestamp of the version that holds this copy. */
+    /* When the unbroken series of updates began (rule 9 of model/convergent_model.py). */
+    int64_t since_ms;
+    uint64_t carrier; /* The timestamp of the version that holds this copy. */
 };
 
 struct writer {
@@ -163,7 +164,7 @@ bool convergent_adds(const struct version *version)
     return false;
 }
 
-/* -- Superseded versions (rules 3 and 4). */
+/* -- Superseded versions (rules 3 and 4 of model/convergent_model.py). */
 
 /* Return the timestamp at or below which `version` deletes all entries. */
 static uint64_t version_floor(const struct version *version)
@@ -359,7 +360,7 @@ static struct entry *add_entry(struct convergent *joined, struct element *elemen
     return element->entries;
 }
 
-/* -- The join of TTLs (rules 8 and 9). */
+/* -- The join of TTLs (rules 8 and 9 of model/convergent_model.py). */
 
 static int compare_numbers(uint64_t a, uint64_t b)
 {
@@ -422,7 +423,7 @@ static void join_ttls(struct convergent *joined, const struct header *headers, u
     }
 }
 
-/* -- The join of entries (rules 3, 6 and 7). */
+/* -- The join of entries (rules 3, 6 and 7 of model/convergent_model.py). */
 
 /* The copies of one writer are adjacent, and the newest comes first. */
 static int compare_writers(const void *left, const void *right)
@@ -510,7 +511,8 @@ static bool is_removed(const struct entry *entry)
 /* Choose the type, and unlink the entries that are removed or of a hidden type. */
 static void keep_survivors(struct convergent *joined)
 {
-    _Static_assert(VALUE_SET < VALUE_ZSET && VALUE_ZSET < VALUE_HASH, "the order of rule 7");
+    _Static_assert(VALUE_SET < VALUE_ZSET && VALUE_ZSET < VALUE_HASH,
+                   "the order in which types hide");
 
     for (const struct element *element = joined->first; element != NULL; element = element->next) {
         for (const struct entry *entry = element->entries; entry != NULL; entry = entry->next) {
@@ -577,7 +579,7 @@ uint64_t convergent_timestamp(const struct convergent *joined)
     return MAX(joined->newest.timestamp, MUTANT(convergent_write_below_floor) ? 0 : joined->floor);
 }
 
-/* -- The values of elements (rules 5 and 6). */
+/* -- The values of elements (rules 5 and 6 of model/convergent_model.py). */
 
 /* Convert a value to an exact decimal. Return false if it is no finite number. A score gets at
  * least 17 significant digits, from which strtod restores it. */
@@ -675,7 +677,7 @@ const struct version *convergent_show(struct convergent *joined)
     return arena_copy(joined->arena, &shown, sizeof(shown));
 }
 
-/* -- Writes (rules 2 and 5 to 8). */
+/* -- Writes (rules 2 and 5 to 8 of model/convergent_model.py). */
 
 static bool is_in_context(const struct convergent *joined, const struct writer *writer)
 {

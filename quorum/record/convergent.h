@@ -48,10 +48,12 @@ static inline bool object_has_convergent(const struct object *object)
 }
 
 /* Drop the versions that convergent_supersedes names, and trim what is at or below the key's floor
- * out of the remaining collections (rule 4). This is a part of object_rank. */
+ * out of the remaining collections (the dropping of superseded versions, rule 4 of
+ * model/convergent_model.py). This is a part of object_rank. */
 void convergent_rank(struct object *object, struct arena *arena);
 /* Return true if the object has a collection that no string hides, and that is empty or whose TTL
- * has ended by `wall_ms`. Only a compaction may then remove it (rule 10). */
+ * has ended by `wall_ms`. Only a compaction may then remove it (rule 10 of
+ * model/convergent_model.py). */
 bool convergent_needs_compaction(const struct object *object, int64_t wall_ms, struct arena *arena);
 
 /* -- The join. */

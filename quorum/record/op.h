@@ -36,7 +36,7 @@ enum ttl_flag {
     TTL_ENDS = 32,    /* The time had passed on the client's node: delete the key. */
 };
 
-/* Rule 25 of model/txn_model.py: a replica performs a forwarded SET, DEL or flush in two steps,
+/* A replica performs a forwarded SET, DEL or flush in two steps (rule 25 of model/txn_model.py),
  * each of which can be repeated at another replica. */
 enum op_step {
     OP_STEP_ALL,   /* The whole operation. */

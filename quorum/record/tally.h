@@ -62,7 +62,8 @@ struct tally tally_of_majority(struct tally tally);
 struct tally tally_blocking(struct tally tally);
 /* Return the regional quorum for the replicas in the mask `region`: `count` of them in each set, or
  * all if they are fewer, or their majority if `count` is 0. A set that has none of them keeps the
- * quorum of `global`. Rules 1 and 2 of model/region_model.py. */
+ * quorum of `global`. This is the quorum of a regional request, also during a move (rules 1 and 2
+ * of model/region_model.py). */
 struct tally tally_in_region(struct tally global, uint32_t region, unsigned count);
 /* Return tally_in_region for a read of a partition with these sets. After a forced reconfiguration,
  * that is all replicas in `region` (rule 7 of model/region_model.py). */

@@ -42,8 +42,9 @@ static void on_write_unlocked(void *context, const struct lock_waiter *waiter)
     replica_ack(replica->vnodes, waiter->member, &write, group_commit_newest(replica->commit));
 }
 
-/* Rule 21 of model/txn_model.py: a write is ordered after the transactions that have locked its
- * key, so it is acknowledged only once they are decided. `object` is the record after the write. */
+/* Locks delay the acknowledgement of a plain write (rule 21 of model/txn_model.py), because it is
+ * ordered after the transactions that have locked its key. `object` is the record after the write.
+ */
 static void acknowledge(struct replica *replica, uint16_t to, const struct message *write,
                         const struct object *object, uint64_t sequence)
 {
@@ -393,8 +394,9 @@ static void on_read_unlocked(void *context, const struct lock_waiter *waiter)
     dispatch_again(replica->env, waiter->member, waiter->message);
 }
 
-/* Rule 19 of model/txn_model.py. Return true if `read` waits for locks, or has been refused because
- * of them. The request that continues ignores locks, so that later ones do not delay it. */
+/* A read waits for the exclusive locks that it meets (rule 19 of model/txn_model.py). Return true
+ * if `read` waits for locks, or has been refused because of them. The request that continues
+ * ignores locks, so that later ones do not delay it. */
 static bool meets_locks(struct replica *replica, uint16_t from, const struct message *read)
 {
     bool waits = read->read.locks == READ_AWAITS_LOCKS && !MUTANT(txn_read_no_wait);

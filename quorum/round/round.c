@@ -755,8 +755,9 @@ static void on_unlocked(void *context, const struct lock_waiter *waiter)
     }
 }
 
-/* The write is durable here. Rule 21 of model/txn_model.py: like every replica, this node
- * acknowledges it only once the locks of the key are gone. */
+/* The write is durable here. Locks delay the acknowledgement of a plain write (rule 21 of
+ * model/txn_model.py): like every replica, this node acknowledges it only once the locks of the key
+ * are gone. */
 static void count_own_write(struct round *round)
 {
     struct env *env = round->rounds->env;

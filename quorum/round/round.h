@@ -131,7 +131,8 @@ struct round_write {
 
 /* What a write keeps once its replicas have changed. A new replica may get a large value seconds
  * after its rank was chosen, and then stores it but replies REFUSE_LATE. That reply counts toward W
- * if no transaction can have skipped the write (rule 22 of model/txn_model.py).
+ * if no transaction can have skipped the write. This is the rule for writes below the horizon (rule
+ * 22 of model/txn_model.py).
  *
  * For example, N and W are raised from 3 and 2 to 4 and 4 while n1 writes. n1 and n2 acknowledge
  * the write. Every transaction before and after the change needs one of them, so the late n4

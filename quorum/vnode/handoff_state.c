@@ -134,7 +134,8 @@ unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
     int lost = __builtin_popcount(env->replica_sets[partition].lost);
     int unread = old->count - old->r - lost;
     unsigned needed = (unsigned)MAX(old->count - old->w, unread) + 1;
-    /* Rule 12 of model/txn_model.py. This is more only if R + W > N + 1. */
+    /* A move needs as many sources as a transaction needs votes (rule 12 of model/txn_model.py).
+     * This is more only if R + W > N + 1. */
     needed = MAX(needed, (unsigned)MIN(MAX(old->r, old->w), old->count - lost));
     ASSERT(needed <= old->count);
     if (placement_is_old_replica(env, partition)) {

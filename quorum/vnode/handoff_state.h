@@ -17,7 +17,8 @@ struct handoff_state {
     uint64_t joined_epoch;    /* The last joint epoch in which the old replicas were joined. */
     uint64_t joined_sequence; /* The batch that makes `joined_epoch` durable. */
     /* The epoch in which this node has last filled an empty or lost copy from other replicas, or 0.
-     * It then answers for the voters of earlier attempts (rule 13 of model/txn_model.py). */
+     * It then answers for the voters of earlier attempts, as their successor (rule 13 of
+     * model/txn_model.py). */
     uint64_t copied_epoch;
     uint16_t drained[REPLICAS_LEAVING_MAX]; /* The leaving members drained in this epoch. */
     uint8_t drained_count;

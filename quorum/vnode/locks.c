@@ -543,8 +543,9 @@ static void on_change(void *context, struct bytes key, const struct object *befo
         break_partition(locks, partition_of_key(locks->env, key));
     }
     /* A power failure must not undo any write of a transaction, nor a write that makes a lock
-     * needless (rule 10). Nor may it undo a flush or a plain write that has ended a collection,
-     * because the pages are collected on that evidence. */
+     * needless when the commit is applied (rule 10 of model/txn_model.py). Nor may it undo a flush
+     * or a plain write that has ended a collection, because the pages are collected on that
+     * evidence. */
     if (break_key(locks, key, after) || is_range || key_is_page(key) ||
         has_more_committed(after, before) || has_more_committed(before, after)) {
         group_commit_require_sync(locks->vnodes->commit);

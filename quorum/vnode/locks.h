@@ -10,8 +10,8 @@
  * to the requests that wait, which extends their deadlines (model/lock_wait_model.py). They thus
  * time out only if the commit stands still for a whole timeout.
  *
- * A transaction that only reads *watches* its keys instead (rule 16). A watch is a lock that delays
- * nobody, and is broken by a newer version. */
+ * A transaction that only reads *watches* its keys instead (rule 16 of model/txn_model.py). A watch
+ * is a lock that delays nobody, and is broken by a newer version. */
 #pragma once
 
 #include "base/list.h"
@@ -123,8 +123,8 @@ void locks_note_progress(struct locks *locks, struct lock_holder *holder);
  * its timeout. */
 bool locks_is_slow_commit(const struct locks *locks, const struct lock_holder *holder);
 
-/* Rule 4c. Return a holder other than `own` whose lock on `key` conflicts with one of `mode` that
- * has read `read`, or NULL. */
+/* A voter says no to a conflicting lock (rule 4c of model/txn_model.py). Return a holder other than
+ * `own` whose lock on `key` conflicts with one of `mode` that has read `read`, or NULL. */
 const struct lock_holder *locks_find_rival(const struct locks *locks, const struct lock_holder *own,
                                            struct bytes key, enum lock_mode mode, struct rank read);
 /* Return the lock of mode LOCK_WRITE on `key`, or NULL. */
@@ -139,17 +139,18 @@ bool locks_have_older(const struct locks *locks, uint16_t partition, uint64_t se
  * quorum is then stored in `*partition`. */
 bool locks_are_blocked(const struct locks *locks, const struct lock_filter *filter,
                        uint16_t *partition);
-/* Rule 23. Return true if `object`, the record of `key`, shows a plain version that some lock on
- * the key has not read. The record then does not count as holding that version. For the key of a
- * range tombstone, return true if a transaction may write a key in its range. */
+/* A replica vouches for a plain version only if each lock has read it (rule 23 of
+ * model/txn_model.py). Return true if `object`, the record of `key`, shows a plain version that
+ * some lock on the key has not read. The record then does not count as holding that version. For
+ * the key of a range tombstone, return true if a transaction may write a key in its range. */
 bool locks_contest(const struct locks *locks, struct bytes key, const struct object *object);
 
 /* Return false if no lock passes `filter`. Otherwise call `waiter` once those locks are gone. A
  * waiter is dropped without a call when every request would have timed out since its last report,
  * or when too many younger ones wait. */
 bool locks_wait(struct locks *locks, const struct lock_filter *filter, struct lock_waiter waiter);
-/* Rule 21. As locks_wait, for the locks that delay the acknowledgement of `write`, a replicated
- * write or a read repair. */
+/* As locks_wait, for the locks that delay the acknowledgement of a plain write (rule 21 of
+ * model/txn_model.py). `write` is a replicated write or a read repair. */
 bool locks_wait_to_acknowledge(struct locks *locks, const struct message *write,
                                struct lock_waiter waiter);
 /* Return true if the request of `waiter` is waiting already, with the same callback. The cost is

@@ -120,7 +120,7 @@ bool store_peek_for(struct store *store, struct bytes key, enum load_need need,
 bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence);
 /* Return the batch that a read of `key` must wait for, given the `sequence` of its load. That is an
  * earlier one if the only change that is not durable comes from store_save_committed: a recovery
- * would repeat that change (rule 10 of model/txn_model.py). */
+ * would repeat that change when it applies the commit (rule 10 of model/txn_model.py). */
 uint64_t store_read_sequence(struct store *store, struct bytes key, uint64_t sequence);
 /* Return true if a range tombstone has changed the cached record, so that it should be
  * rewritten. */

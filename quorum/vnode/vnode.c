@@ -70,9 +70,10 @@ bool vnode_apply(struct vnode *vnode, struct object *object, const struct versio
     return true;
 }
 
-/* Drop a version that another replica covers and does not hold. Rule 10 of model/txn_model.py: a
- * tombstone goes only by a higher version, or by our own collection, which waits for the locks. A
- * value with a TTL may have been collected there as a tombstone, so it becomes one here.
+/* Drop a version that another replica covers and does not hold. The removal of dead versions is
+ * restricted (rule 10 of model/txn_model.py): a tombstone goes only by a higher version, or by our
+ * own collection, which waits for the locks. A value with a TTL may have been collected there as a
+ * tombstone, so it becomes one here.
  *
  * A causal tombstone stays too. Anti-entropy may still bring the dots of the writes that it has
  * deleted, and would otherwise take them for a sign of a lost record. */

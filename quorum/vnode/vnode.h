@@ -118,8 +118,9 @@ void vnode_prune_residual(const struct vnode *vnode, struct object *object);
  *
  * The receiver gains only that dot set, but it gets each record later. A record that had meanwhile
  * lost a residual dot would give it a write without the dot that this write has replaced. It would
- * then accept the replaced sibling from a late message or a stale replica. This is rule 5 of
- * model/catch_up_model.py. Only dots that are unapplied now are pinned, so no record grows. */
+ * then accept the replaced sibling from a late message or a stale replica. A replica must cover
+ * every version that an applied write has replaced (rule 5 of model/catch_up_model.py). Only dots
+ * that are unapplied now are pinned, so no record grows. */
 void vnode_pin_residual(struct vnode *vnode);
 /* Unpin the dots that all replicas have applied. Nothing changes while a report is missing. */
 void vnode_unpin_replicated(struct vnode *vnode, unsigned replicas_count, unsigned self);

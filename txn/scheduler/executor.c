@@ -641,7 +641,8 @@ static bool execute(struct txn_executor *executor)
 
 /* -- Committing. */
 
-/* Rule 3 of model/message_order_model.py. Return the id of the last publication, or 0. */
+/* Each publication of an attempt follows the one before it (rule 3 of
+ * model/message_order_model.py). Return the id of the last publication, or 0. */
 static uint64_t chain_publications(struct txn_executor *executor)
 {
     uint64_t last = 0;
@@ -665,8 +666,8 @@ static uint64_t chain_publications(struct txn_executor *executor)
     return last;
 }
 
-/* Rule 17 of model/txn_model.py: a repeat commits even if it writes nothing, and so keeps the peer
- * from committing later. */
+/* A repeated job commits even if it writes nothing (rule 17 of model/txn_model.py), and so keeps
+ * the peer from committing later. */
 static bool commits_id(const struct txn_job *job)
 {
     return job->id.size > 0 && (txn_job_is_in_doubt(job) || txn_job_has_written(job));
@@ -813,7 +814,8 @@ static void describe_entry(const struct txn_view_entry *entry, int64_t now_ms,
                                        .expiry_ms = entry->value->expiry_ms};
 }
 
-/* Rule 8 of model/collection_model.py: the pages of a new collection need no locks. */
+/* The pages of a new collection are direct writes, and need no locks (rule 8 of
+ * model/collection_model.py). */
 static enum txn_role role_of(const struct txn_executor *executor, const struct txn_access *access)
 {
     struct collection_id id;

@@ -582,7 +582,8 @@ void txn_job_take_receipt(struct txn_job *job, struct bytes receipt)
         result.output = reader_bytes(&in, reader_varint(&in));
         result.publication.id = reader_varint(&in);
         uint64_t previous = reader_varint(&in);
-        /* Rule 5 of model/message_order_model.py: the votes came after the receipt was made. */
+        /* The publication of a reply from a receipt is held (rule 5 of
+         * model/message_order_model.py), because the votes came after the receipt was made. */
         if (previous == 0 && !MUTANT(receipt_follows_nothing)) {
             previous = publication_unknown(result.publication.id);
         }

@@ -1,5 +1,5 @@
 /* tests/unit/node/test_script_leases.c - a removal of code outlasts the leases of all members while
- * the cluster grows (rule 5 of model/script_cache_model.py). */
+ * the cluster grows, and the leases with it (rule 5 of model/script_cache_model.py). */
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "redis/script/cache.h"

@@ -24,7 +24,7 @@ static void cast_two_sets(void)
     cast(6, "ABC", "DEF", 2, 2);
 }
 
-/* -- Voting: rules 2 to 5. */
+/* -- Voting (rules 2 to 5 of model/txn_model.py). */
 
 static void two_updates_meet(void)
 {
@@ -231,7 +231,7 @@ static void an_abort_overtakes_its_prepare(void)
     cut("A");
 }
 
-/* -- Deciding: rules 6 to 9. */
+/* -- Deciding (rules 6 to 9 of model/txn_model.py). */
 
 static void the_coordinator_vanishes(uint64_t missed_by_b, uint64_t missed_by_c)
 {
@@ -360,7 +360,7 @@ static void an_acceptor_restarts_after_accepting(void)
     run(B, "get x");
 }
 
-/* -- Applying and forgetting: rules 10 and 11. */
+/* -- Applying and forgetting (rules 10 and 11 of model/txn_model.py). */
 
 static void two_voters_restart_after_the_outcome(void)
 {
@@ -480,7 +480,7 @@ static void a_replica_leaves_with_a_lock_and_returns(void)
     lose(news);
 }
 
-/* -- Moves: rules 12 to 14. */
+/* -- Moves (rules 12 to 14 of model/txn_model.py). */
 
 static void a_coordinator_misses_a_move(void)
 {
@@ -552,7 +552,7 @@ static void a_move_is_cancelled_because_its_new_replicas_die(void)
     expect(run(B, "get x")->outcome->ok);
 }
 
-/* -- Lost disks: rules 4a and 12 to 14. */
+/* -- Lost disks (rules 4a and 12 to 14 of model/txn_model.py). */
 
 static void a_voter_is_being_rebuilt(void)
 {
@@ -628,7 +628,7 @@ static void a_rebuilt_replica_stays_after_a_move(void)
     crash("F");
 }
 
-/* -- Attempts that write nothing: rule 16. */
+/* -- Attempts that write nothing (rule 16 of model/txn_model.py). */
 
 /* MGET reads a SET of x that only A has. z is checked and changes, x is still absent for a client,
  * and then x is checked. */
@@ -766,7 +766,7 @@ static void a_value_that_is_checked_once_is_not_synced(void)
     check_an_unsynced_value();
 }
 
-/* -- Jobs: rule 17. */
+/* -- Jobs (rule 17 of model/txn_model.py). */
 
 static uint64_t hlc_now(void)
 {
@@ -870,7 +870,7 @@ static void a_job_arrives_after_the_voters_have_restarted(void)
     a_job_is_late(true /* after_restarts */);
 }
 
-/* -- Plain reads and writes: rules 19 to 24. */
+/* -- Plain reads and writes (rules 19 to 24 of model/txn_model.py). */
 
 static void commit_without_telling(void)
 {
