@@ -123,7 +123,7 @@ class Transaction:
         return (yield from self.peek(key, latest))
 
     def upload(self):
-        """Rule 8."""
+        """Store the pages by direct writes (rule 8)."""
         pages = [key for key in self.writes if key not in NAMES and key[1] != DESCRIPTOR]
         if "upload_unguarded" not in MUTANTS:
             self.guards = {(id, DESCRIPTOR) for id in self.created}
@@ -294,7 +294,7 @@ def client(world):
 
 
 def end_collection(world, replica, id):
-    """Rule 6. Return true if the descriptor seems to be gone."""
+    """Delete the descriptor (rule 6). Return true if the descriptor seems to be gone."""
     txn = Transaction(world, replica)
     name = yield from (txn.peek if "descriptor_unvalidated" in MUTANTS else txn.get)((id, DESCRIPTOR), True)
     if name is None:
@@ -346,7 +346,7 @@ def collector(world, replica):
 
 
 def disturb(world):
-    """Rule 5, and the clocks."""
+    """Replace only the head (rule 5), or advance the clocks."""
     name, event = world.random.choice(NAMES), world.random.choice(
         ("del", "set", "flush", "jump", "due", "clock", "clock")
     )

@@ -95,18 +95,19 @@ class Backup:
     def changed_keys(self, copies, vector):
         cursor = self.cursor
         if not cursor.is_exact or (not cursor.vector <= vector and unless("lost_write_kept")):
-            return KEYS + CAUSAL  # Rule 1.
+            return KEYS + CAUSAL  # The cursor is unusable (rule 1).
         entries = {dot: key for c in copies for dot, key in c.log.items() if dot in vector - cursor.vector}
         if not vector <= cursor.vector | set(entries) and unless("log_trusted"):
-            return KEYS + CAUSAL  # Rule 2.
+            return KEYS + CAUSAL  # A new dot is in no log (rule 2).
         orphans = {dot: key for c in copies for dot, key in c.orphans.items() if dot not in c.vector}
         if not all(c.stored <= vector | set(orphans) | cursor.stored for c in copies) and unless("orphan_list_trusted"):
-            return KEYS + CAUSAL  # Rule 3.
+            return KEYS + CAUSAL  # An orphan is not listed (rule 3).
         keys = set(entries.values())
         keys |= cursor.keys if unless("cursor_keys_ignored") else set()
         keys |= {w.key for c in copies for w in c.locked if unless("locks_ignored")}
         keys |= set(orphans.values()) if unless("orphans_ignored") else set()
-        return (keys | set(KEYS) if FLUSH in keys and unless("flush_ignored") else keys) - {FLUSH}  # Rule 4.
+        # The database of a flush is read whole (rule 4).
+        return (keys | set(KEYS) if FLUSH in keys and unless("flush_ignored") else keys) - {FLUSH}
 
     def add(self, copies, survivors, choose):
         """The copies that are no survivors fail at some point."""
@@ -124,7 +125,7 @@ class Backup:
         stored = set().union(*(c.stored for c in survivors))
         self.cursor = Cursor(
             read_vector >= vector or not unless("failed_copy_counts"), read_vector, stored, again
-        )  # Rule 5.
+        )  # The new cursor (rule 5).
 
 
 class World:

@@ -25,7 +25,7 @@ def has_value(voter):
 
 
 def store(voter, rank, value, mutant):
-    """Rule 2."""
+    """Copy the value into the log when the record loses it (rule 2 of kept_value.h)."""
     after = voter._replace(rank=rank, value=value)
     copies = voter.vote == "yes" and not voter.is_applied and has_value(voter) and not has_value(after)
     return after._replace(copy=voter.value) if copies and mutant != "not_copied" else after
@@ -41,9 +41,10 @@ def steps(voter, synced, mutant):
             yield store(voter, rank, value, mutant), synced
     if voter.vote is None:
         yield voter._replace(vote="no"), synced
-        if voter.rank == READ and (has_value(voter) or mutant == "yes_without_value"):  # Rule 1.
+        # A yes needs the value that was read (rule 1 of kept_value.h).
+        if voter.rank == READ and (has_value(voter) or mutant == "yes_without_value"):
             yield voter._replace(vote="yes"), voter._replace(vote="yes")
-    elif not voter.is_applied:  # Rule 3.
+    elif not voter.is_applied:  # The new version takes the kept value (rule 3 of kept_value.h).
         value = voter.copy or (voter.value if has_value(voter) or mutant == "any_value_taken" else None)
         applied = voter._replace(is_applied=True, copy=None)
         yield store(applied, OWN, value, mutant) if value and voter.rank < OWN else applied, synced

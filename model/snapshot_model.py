@@ -48,14 +48,14 @@ class Snapshot:
         self.world, self.copies = world, []
 
     def add(self, node):
-        """Rule 1. A copy is a node that sends nothing."""
+        """Copy a store behind a barrier (rule 1). A copy is a node that sends nothing."""
         node.sync()
         node.has_barrier = unless("no_barrier")
         self.copies.append(copy.copy(node))
         vars(self.copies[-1]).update(disk=copy_of(node.durable), stored=node.stored.copy(), tell=lambda *message: None)
 
     def counting(self, p):
-        """Rule 2."""
+        """Return the copies that count toward a snapshot quorum (rule 2)."""
         epoch = max(c.disk.epoch[p] for c in self.copies)
         return [
             c
@@ -76,7 +76,7 @@ class Snapshot:
         return None
 
     def outcome(self, h):
-        """Rule 3."""
+        """Decide an attempt from all copies (rule 3)."""
         entries = [c.entry(h) for c in self.copies]
         if any(e.outcome == COMMIT for e in entries) and unless("known_commit_ignored"):
             return COMMIT
@@ -92,7 +92,7 @@ class Snapshot:
         return COMMIT if is_unanimous and (not h.is_two_round or not unless("two_round_by_votes")) else ABORT
 
     def apply_commits(self):
-        """Rule 4."""
+        """Apply the committed attempts that are still locked (rule 4)."""
         locks = [(c, e) for c in self.copies for e in c.disk.entries.values() if e.is_locked]
         for c, e in [(c, e) for c, e in locks if self.outcome(e.header) == COMMIT]:
             e.header.job.command.committed = e.header.job.command.committed or e.header.reply
@@ -100,7 +100,7 @@ class Snapshot:
                 c.issue(e, p)
 
     def value(self, key):
-        """Rule 5."""
+        """Merge the copies of a key (rule 5)."""
         p, merged = partition(key), Records(Disk())
         for c in self.choose_quorum(p) * 2:
             merged.merge(p, *c.copy_of(p), 0)

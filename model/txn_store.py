@@ -195,7 +195,7 @@ class Store(Records):
         return is_current and (p not in self.disk.rebuilding or (kind == "read" and not unless("rebuilding_reads")))
 
     def on_read(self, key, round):
-        """Rules 19 and 23. Return the version, and whether this replica vouches for it."""
+        """Wait for the locks (rule 19). Return the version, and whether this replica vouches for it (rule 23)."""
         if not self.serves(key, round, "read"):
             return None
         yield from self.outlast(h for h, item in self.locks(key) if is_exclusive(item) and unless("read_ignores_locks"))
@@ -210,7 +210,7 @@ class Store(Records):
         return v, vouches
 
     def on_page(self, key, round):
-        """Rule 19. Return the keys of a partition."""
+        """Wait for the locks in the range (rule 19). Return the keys of a partition."""
         if not self.serves(key, round, "read"):
             return None
         yield from self.outlast(h for h, item in self.locks(key) if item.new and unless("scan_ignores_locks"))
@@ -223,14 +223,14 @@ class Store(Records):
         )
 
     def on_query(self, key, round):
-        """Rule 20. Like every message, the answer carries the HLC, which is above the ranks of all versions and locks."""
+        """Answer the query of a SET (rule 20). The answer carries the HLC, which outranks all versions and locks."""
         if not self.serves(key, round, "read"):
             return None
         records = [v for v in self.copy_of(partition(key))[0].values() if v.value or unless("flush_ignores_tombstones")]
         return "in use" if records or (self.locks(key) and unless("flush_ignores_locks")) else "empty"
 
     def is_in_time(self, key, v):
-        """Rule 22. `key` is a range only in a flush, and not in the write-back of a range tombstone."""
+        """Check the horizon (rule 22). `key` is a range in a flush, but not in the write-back of a range tombstone."""
         if v.rank[0] > self.tick() - H or not unless("no_refusal"):
             return True
         if key.endswith("*") and unless("old_flush_accepted"):
@@ -240,7 +240,7 @@ class Store(Records):
         return is_top and not any(item.new for _, item in self.locks(key) if unless("old_write_under_lock"))
 
     def on_write(self, key, round, v):
-        """Rule 21."""
+        """Store a plain write, and acknowledge it once the locks are gone (rule 21)."""
         if not self.serves(key, round, "write"):
             return None
         self.insert(v)
@@ -271,7 +271,7 @@ class Store(Records):
         return answers, self.disk.epoch[p] == round.epoch and meets(sets, agreeing(answers), size)
 
     def on_get(self, key, size):
-        """Rules 18, 19 and 23. Return the version that a quorum shows, or this replica's if `size` is None."""
+        """Read a key (rules 18, 19 and 23). Return the version of a quorum, or this replica's if `size` is None."""
         p, time = partition(key), self.time
         if not self.is_ready(p):
             return None
@@ -292,7 +292,7 @@ class Store(Records):
         return found
 
     def merge_answers(self, key, answers):
-        """Rule 2. Return the highest version, and repair the replicas that are behind."""
+        """Read through a quorum (rule 2). Return the highest version, and repair the replicas that are behind."""
         for v, _ in answers.values():
             self.insert(v)
         v = self.held(key)
@@ -316,7 +316,7 @@ class Store(Records):
         return v and (v, max([v.rank, *ranks]), self.since[p])
 
     def on_scan(self, key):
-        """Rule 19. A key that only some replicas list is read with a quorum."""
+        """Scan a partition (rule 19). A key that only some replicas list is read with a quorum."""
         if not self.is_ready(partition(key)):
             return None
         answers, is_met = yield from self.quorum("page", range_key(partition(key)), "R")
@@ -330,7 +330,7 @@ class Store(Records):
         return ("keys", *sorted(keys)) if is_met else None
 
     def on_rank(self, key, end):
-        """Rule 20. Return "ready" if the write is needed, "empty" if it is not, and False after a failure."""
+        """Query for a SET (rule 20). Return "ready" if the write is needed, "empty" if not, and False on failure."""
         answers, is_met = (yield from self.quorum("query", key, "R")) if unless("no_query") else ({}, True)
         if not is_met or not self.is_ready(partition(key)) or self.tick() > end:
             return False
@@ -343,12 +343,12 @@ class Store(Records):
         return Version((self.tick(), self.new_id(), 0), (), key, value, self.expiry_of(value))
 
     def on_set(self, key, value, end):
-        """Rule 20. Return "stored" or "empty", False if nothing was stored, or None if the outcome is uncertain."""
+        """Run a SET (rule 20). Return "stored" or "empty", False if nothing was stored, or None if uncertain."""
         answer = yield from self.on_rank(key, end)
         return (yield from self.replicate(self.plain_version(key, value))) if answer == "ready" else answer
 
     def on_issue(self, v):
-        """Rule 25. Return "stored", False if this copy was not stored, or None."""
+        """Issue a copy of a forwarded write (rule 25). Return "stored", False if this copy was not stored, or None."""
         if not self.is_ready(partition(v.key)) or (v.rank[0] <= self.tick() - H and unless("late_copy")):
             return False
         if v.key.endswith("*") or v.rank > self.held(v.key).rank or not unless("outranked_copy_issued"):
@@ -357,7 +357,7 @@ class Store(Records):
         return "stored" if not unless("outranked_copy_not_read") or (yield from self.on_get(v.key, "R")) else False
 
     def on_upload(self, key):
-        """Rule 15: a direct write."""
+        """Store a direct write (rule 15)."""
         if not self.is_ready(partition(key)):
             return None
         return (yield from self.replicate(self.plain_version(key, "page")))
@@ -396,7 +396,7 @@ class Store(Records):
             self.reports[p, epoch, name] = Report(copy[1], time, stores[name])
 
     def collect(self, p):
-        """Rules 10 and 24. Remove the dead versions that every replica has reported."""
+        """Collect the dead versions that every replica has reported (rules 10 and 24)."""
         reports = [self.reports.get((p, self.disk.epoch[p], name)) for name in self.replicas(p) - {self.name}]
         if len(self.sets(p)) > 1 or not self.is_ready(p) or not all(reports):
             return
