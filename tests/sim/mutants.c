@@ -54,7 +54,7 @@ static const struct {
 
 /* The fault profile of each mutant that random runs expose too rarely. */
 static const enum profile PROFILES[TABLE_SIZE] = {
-    [MUTANT_no_gap] = PROFILE_SETTLING,
+    [MUTANT_no_horizon] = PROFILE_SETTLING,
     [MUTANT_write_ignores_cutoff] = PROFILE_ABANDONED,
     [MUTANT_job_ignores_cutoff] = PROFILE_ABANDONED,
     [MUTANT_stop_spins] = PROFILE_BYSTANDERS,
