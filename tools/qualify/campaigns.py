@@ -36,6 +36,9 @@ class Step:
     command: str  # A timed step has {minutes} or {seconds}, and may have {seed}.
     minutes: float  # The length of a timed step, or the expected duration of another on two cores.
     repeats_after: Change | None = None  # The kind of change after which the step is repeated even if it has passed.
+    # The folders and files that this step exists to run or test. It is repeated after a change of these too.
+    own_files: tuple = ()
+    reads_manual: bool = False  # Any change of the manual can fix a failure of this step.
     repeats_last: bool = False  # A repetition waits until all other steps have passed.
     is_alone: bool = False  # The step waits until the machine is idle.
     programs: tuple = ()  # What must be on the PATH, because `./dev` does not install it.
@@ -49,6 +52,10 @@ class Step:
 
     def is_timed(self):
         return "{minutes}" in self.command or "{seconds}" in self.command
+
+    def owns(self, path):
+        """A page belongs to a step only if it is named itself, and not because it is in one of the step's folders."""
+        return path in self.own_files or path.startswith(self.own_files) and not path.endswith(".md")
 
     def command_for(self, seconds, seed):
         return self.command.format(
@@ -67,6 +74,7 @@ def chaos(name, subject, words, minutes, repeats_after=None):
         f"./dev chaos --minutes {{minutes}} --seed {{seed}} {words}".strip(),
         minutes,
         repeats_after=repeats_after,
+        own_files=("chaos/",),
         counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")},
     )
 
@@ -77,6 +85,7 @@ def long_cases(name, subject, module, counts):
         subject,
         f"./dev build && /usr/bin/python3 -B -m tests.e2e.data.{module} build/release/ringfort --long",
         1,
+        own_files=(f"tests/e2e/data/{module}.py",),
         counts=counts,
     )
 
@@ -89,7 +98,14 @@ STEPS = [
         7,
     ),
     Step(
-        "test/short", "The short suite", "./dev test", 5, repeats_after=Change.CODE, summary=TOTALS, failure=NOT_PASSED
+        "test/short",
+        "The short suite",
+        "./dev test",
+        5,
+        repeats_after=Change.CODE,
+        reads_manual=True,
+        summary=TOTALS,
+        failure=NOT_PASSED,
     ),
     Step(
         "sim",
@@ -113,6 +129,7 @@ STEPS = [
         "./dev test --all",
         40,
         repeats_after=Change.CODE,
+        reads_manual=True,
         repeats_last=True,
         summary=TOTALS,
         failure=NOT_PASSED,
@@ -121,9 +138,10 @@ STEPS = [
     Step(
         "test/manual",
         "The tests that read the manual",
-        "./dev test 'docs_*' bench_published chaos_language install sim_excuses versions",
+        "./dev test 'docs_*' bench_published chaos_language differ_accepted install sim_excuses versions",
         5,
         repeats_after=Change.MANUAL,
+        reads_manual=True,
         summary=CTEST_TOTALS,
         failure=CTEST_FAILURE,
     ),
@@ -140,6 +158,7 @@ STEPS = [
         "Power failures and failing system calls",
         "./dev crash --minutes {minutes}",
         2,
+        own_files=("tests/crash/",),
         counts={"power failures": counted("crash_power_cuts"), "failed calls": counted("crash_injections")},
     ),
     Step(
@@ -147,6 +166,7 @@ STEPS = [
         "Disks that lose synced data",
         "./dev damage --seconds {seconds} --seed {seed}",
         2,
+        own_files=("tests/e2e/disk/corruption.py", "docs/concepts/guarantees.md"),
         counts={"damaged disks": counted("damage_rounds")},
     ),
     Step(
@@ -154,6 +174,7 @@ STEPS = [
         "Random commands, compared with Redis and Valkey",
         "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}",
         3,
+        own_files=("tests/compat/differential/",),
         parts=2 * DIFFER_MODES,
         programs=("valkey-server",),
         counts={f"commands with {server}": rf"^{server}, \w+: (\d+) commands in " for server in (REDIS_7, VALKEY_9)},
@@ -172,10 +193,18 @@ STEPS = [
         "Accidents, and recoveries by the manual",
         "./dev drill --minutes {minutes} --seed {seed}",
         4,
+        own_files=("tests/drill/", "docs/operating/backup-and-restore.md"),
         counts={"rounds": counted("drill_rounds")},
     ),
-    Step("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 2, summary=APPS_TOTALS),
-    Step("apps/calm", "Unmodified applications", "./dev apps", 2, summary=APPS_TOTALS),
+    Step(
+        "apps/kill",
+        "Job queues while nodes are killed",
+        "./dev apps --kill",
+        2,
+        own_files=("tests/apps/",),
+        summary=APPS_TOTALS,
+    ),
+    Step("apps/calm", "Unmodified applications", "./dev apps", 2, own_files=("tests/apps/",), summary=APPS_TOTALS),
     long_cases(
         "backup/long", "The long cases of backup and restore", "backup", {"restores": counted("backup_restores")}
     ),
@@ -185,15 +214,24 @@ STEPS = [
         "The latest clients from npm, through a restart",
         "./dev clients",
         1,
+        own_files=("tests/e2e/clients/newest.py", "tests/e2e/clients/newest_client.mjs"),
         counts={"cases": counted("npm_client_claims")},
     ),
-    Step("console", "The web console in Chromium", "./dev console", 2, counts=CASES),
+    Step(
+        "console",
+        "The web console in Chromium",
+        "./dev console",
+        2,
+        own_files=("node/http/console/", "tests/console/"),
+        counts=CASES,
+    ),
     Step("build/fuzz", "The fuzzers' build", "./dev build fuzz fuzzers", 4),
     Step(
         "fuzz",
         "The fuzzers, with all checks of both sanitizers",
         "./dev fuzz --seconds {seconds}",
         6,
+        own_files=("tests/fuzz/",),
         parts=FUZZERS,
         counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"},
         failure=r"^artifact_prefix=.*",
@@ -203,6 +241,7 @@ STEPS = [
         "The simulator and the transcripts find every known bug",
         "./dev sim --mutants",
         9,
+        own_files=("tests/mutants/",),
         summary=r"^killed \d+ of [1-9]\d*",
         failure=r"^\w+ .*SURVIVED.*",
     ),
@@ -211,6 +250,7 @@ STEPS = [
         "The build, the short suite and the crash tests on Debian 13",
         "./dev platform debian-13",
         15,
+        own_files=("tests/packaging/platforms.py",),
         counts=PLATFORM_TESTS,
     ),
     Step(
@@ -218,9 +258,17 @@ STEPS = [
         "Emulated arm64: the tests, the simulator's hashes, and a cluster with both architectures",
         "./dev platform arm64",
         25,
+        own_files=("tests/packaging/platforms.py",),
         counts=PLATFORM_TESTS,
     ),
-    Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 15, counts=PLATFORM_TESTS),
+    Step(
+        "platform/rocksdb-11",
+        "The same with RocksDB 11",
+        "./dev platform rocksdb-11",
+        15,
+        own_files=("tests/packaging/platforms.py",),
+        counts=PLATFORM_TESTS,
+    ),
     Step(
         "tsan",
         "The tests with threads, under ThreadSanitizer",
@@ -234,6 +282,7 @@ STEPS = [
         "A hundred real nodes through failures, joins and leaves",
         "./dev scale",
         3,
+        own_files=("tests/scale/",),
         is_alone=True,
         counts={"requests": counted("scale_requests")},
     ),
@@ -242,24 +291,48 @@ STEPS = [
         "300 MB of data with 256 MB of memory, through restarts and a join, on an idle machine",
         "./dev soak --size 300mb --minutes 4",
         5,
+        own_files=("tests/soak/",),
         is_alone=True,
         counts={"keys checked": r"^keys_checked: (\d+)$"},
     ),
-    Step("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 9, summary=TOTALS),
-    Step("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 5, summary=TOTALS),
+    Step(
+        "redis-suite/standalone",
+        "Redis's own tests on three nodes",
+        "./dev redis-suite",
+        9,
+        own_files=("tests/compat/redis_suite/",),
+        summary=TOTALS,
+    ),
+    Step(
+        "redis-suite/cluster",
+        "The same in cluster mode",
+        "./dev redis-suite --cluster-mode",
+        5,
+        own_files=("tests/compat/redis_suite/",),
+        summary=TOTALS,
+    ),
     Step(
         "package",
         "The Debian package under systemd, and a cluster from the image that buildah builds",
         "./dev package --test",
         6,
+        own_files=("packaging/", "tests/packaging/", "docs/operating/deploy.md"),
         counts=CASES,
     ),
-    Step("chart", "The Helm chart, with Kubernetes's API server and controllers", "./dev chart", 4, summary=TOTALS),
+    Step(
+        "chart",
+        "The Helm chart, with Kubernetes's API server and controllers",
+        "./dev chart",
+        4,
+        own_files=("packaging/helm/", "packaging/docker/", "tests/packaging/"),
+        summary=TOTALS,
+    ),
     Step(
         "coverage",
         "The code that the deterministic tests reach",
         "./dev coverage",
         8,
+        own_files=("tools/coverage.py", "tools/coverage_reasons.txt"),
         summary=r"^[\d.]+% of [1-9][\d,]* lines ran; .*",
         excerpts=(r"^Folder +Lines .*(\n.+)+", r"^These functions never ran:(\n  .*)*"),
     ),
@@ -268,6 +341,7 @@ STEPS = [
         "The randomised models",
         "./dev models --minutes {minutes} --seed {seed}",
         2,
+        own_files=("model/",),
         counts={"seeds": counted("model_seeds")},
     ),
 ]

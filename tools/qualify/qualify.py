@@ -2,7 +2,8 @@
 
 The same command resumes after an interruption, also in another clone if the report and its record were committed. A
 larger --minutes continues a finished run.
-After a commit, it repeats the steps that have failed, and those that --list shows for that kind of change.
+After a fix, it repeats the steps that have failed, those that --list shows for that kind of change, and those whose
+own files have changed, such as `chart` after a change of the Helm chart.
 The exit status is 0 if every step has passed, and none is left to repeat.
 """
 
@@ -79,6 +80,7 @@ class Qualification:
         self.path = root / RECORD
         self.record = None
         self.changes = {}  # For each earlier commit of the record, the kinds of change since.
+        self.paths = {}  # For the same commits, the files that have changed.
         try:
             self.excuses = excuses.page(root)
         except (OSError, ValueError) as problem:
@@ -109,6 +111,7 @@ class Qualification:
             self.record = Record.load(self.path)
             commits = {self.record.commit, *(run.commit for run in self.record.runs)}
             self.changes = {commit: changes.since(self.root, commit) for commit in commits}
+            self.paths = {commit: changes.changed_paths(self.root, commit) for commit in commits}
         except (OSError, TypeError, ValueError, subprocess.CalledProcessError) as problem:
             raise Refusal(f"cannot read the record or its commits ({problem}); --restart begins a new one") from problem
         if any(Change.VERSION in kinds for kinds in self.changes.values()):
@@ -119,14 +122,28 @@ class Qualification:
     def changes_since(self, run):
         return set() if run.commit == self.record.commit else self.changes[run.commit]
 
+    def own_files_have_changed(self, step, run):
+        return run.commit != self.record.commit and any(map(step.owns, self.paths[run.commit]))
+
+    def may_be_fixed(self, step, run):
+        """Return whether a change since a failed run can affect the step. A rare failure could otherwise vanish
+        with the correction of a page, because the repetition happens to pass."""
+        kinds = self.changes_since(run)
+        return (
+            Change.CODE in kinds
+            or (Change.MANUAL in kinds and step.reads_manual)
+            or self.own_files_have_changed(step, run)
+        )
+
     def state(self, step):
         """Return what the runs of a step say about the current commit."""
         runs = self.record.runs_of(step)
         if not runs:
             return State.NOT_RUN
-        if any(run.failures and not self.changes_since(run) for run in runs):
+        if any(run.failures and not self.may_be_fixed(step, run) for run in runs):
             return State.FAILED
-        if runs[-1].failures or step.repeats_after in self.changes_since(runs[-1]):
+        last = runs[-1]
+        if last.failures or step.repeats_after in self.changes_since(last) or self.own_files_have_changed(step, last):
             return State.OUTDATED
         return State.PASSED
 

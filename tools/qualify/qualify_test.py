@@ -25,13 +25,15 @@ INTERRUPTED = Step(
 ALL_STEPS = [step.name for step in STEPS]
 # The real steps with their rules of repetition. Each only notes that it has run, and fails if a file has its name.
 STAND_INS = [
-    Step(
-        step.name,
-        "Subject",
-        f"echo {step.name} >>build/ran; ! test -f broken/{step.name}",
-        step.minutes,
-        repeats_after=step.repeats_after,
-        repeats_last=step.repeats_last,
+    dataclasses.replace(
+        step,
+        subject="Subject",
+        command=f"echo {step.name} >>build/ran; ! test -f broken/{step.name}",
+        is_alone=False,
+        programs=(),
+        counts={},
+        summary="",
+        excerpts=(),
     )
     for step in STEPS
 ]
@@ -151,6 +153,40 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual(self.rows("test/manual"), [(first, "Passed"), (second, "Passed")])
         self.assertEqual(self.rows("test"), [(first, "Passed")])
 
+    def test_a_changed_page_does_not_clear_the_failure_of_a_campaign(self):
+        self.commit("broken/chaos")
+        self.steps_that_run(status=1)
+        self.commit("docs/guide.md", "A sentence.")
+        self.assertEqual(self.steps_that_run(status=1), ["test/manual"])
+        self.assertIn("have failed: chaos", self.page())
+
+    def test_a_changed_page_may_fix_a_step_that_reads_it(self):
+        names = ["test/short", "test/manual", "drill", "test"]
+        steps = [
+            dataclasses.replace(step, command="test -f docs/operating/backup-and-restore.md")
+            for step in STAND_INS
+            if step.name in names
+        ]
+        self.assertEqual(self.qualify(steps), 1)
+        self.commit("docs/operating/backup-and-restore.md", "A command.")
+        self.assertEqual(self.qualify(steps), 0)
+
+    def test_a_step_is_repeated_if_its_own_files_change(self):
+        self.steps_that_run()
+        for name, repeated in (
+            ("tests/crash/crash.py", ["test/short", "sim", "bad-week", "crash", "test"]),
+            ("packaging/helm/ringfort/values.yaml", ["test/short", "sim", "bad-week", "package", "chart", "test"]),
+            ("docs/operating/deploy.md", ["test/manual", "package"]),
+            ("model/README.md", ["test/manual"]),
+        ):
+            self.commit(name, "Changed")
+            self.assertEqual(self.steps_that_run(), repeated, name)
+
+    def test_the_own_files_of_the_real_steps_exist(self):
+        for step in STEPS:
+            for name in step.own_files:
+                self.assertTrue((qualify.campaigns.ROOT / name).exists(), name)
+
     def test_a_changed_format_also_repeats_the_upgrade(self):
         self.commit("gossip/datagram.c", "buf_put_be32(out, LIMIT);")
         self.steps_that_run()
@@ -187,6 +223,14 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual(self.qualify([FIXABLE]), 0)
         (self.root / "fix").unlink()
         self.commit(qualify.PAGE, self.page())
+        self.assertEqual(self.qualify([FIXABLE]), 1)
+
+    def test_a_failure_counts_again_if_only_a_page_differs_from_its_commit(self):
+        self.assertEqual(self.qualify([FIXABLE]), 1)
+        self.commit("fix")
+        self.assertEqual(self.qualify([FIXABLE]), 0)
+        (self.root / "fix").unlink()
+        self.commit("CHANGELOG.md", "The fix was withdrawn.")
         self.assertEqual(self.qualify([FIXABLE]), 1)
 
     def test_a_fix_must_be_committed(self):
