@@ -25,8 +25,16 @@
  *    replies to the client or begins a new attempt.
  * 6. After a commit, n1 gives the new version its dot, which travels in the LEARN. Each voter
  *    stores 11 under that dot, releases the lock, and confirms the outcome after a sync (apply.c).
- * 7. When all three have confirmed, n1 sends DONE (decision.c), and they forget the attempt
- *    (voter.c).
+ * 7. When all voters that were asked have confirmed, n1 sends DONE (decision.c), and they forget
+ *    the attempt (voter.c).
+ *
+ * WHEN THE VOTES ALONE DO NOT COMMIT
+ *
+ * Suppose that n3 is down before step 2. n1 does not ask it, and marks the attempt as *two-round*
+ * in the PREPARE (rule 7). It does the same if a partition is moving, or if the attempt has several
+ * parts, has direct writes or waits for a time. Such an attempt commits only if n1 proposes that in
+ * the second round, even if all votes are yes. Until then, n1 can abort it without a second round,
+ * and a recovery aborts it. An attempt without this mark can need the second round too (step 4).
  *
  * IF THE COORDINATOR DIES
  *
