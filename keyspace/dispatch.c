@@ -14,7 +14,7 @@
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/missed_writes.h"
 #include "quorum/round/feedback.h"
-#include "quorum/transfer/send.h"
+#include "quorum/transfer/transfers.h"
 #include "txn/commit/read.h"
 
 static void on_response(struct keyspace *keyspace, uint16_t from, const struct message *message)

@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
-"""Exhaustive model of corrupt files: setting a store aside, and rebuilding from sources that have gaps.
+"""Exhaustive model of corrupt files: setting a store aside, and rebuilding from sources that have unreadable ranges.
 
 One partition has three replicas and two slots, each with one write that at least two replicas have acknowledged. A
-replica lacks a write, can read it, or has applied it and cannot read it (a gap). Any copies can have gaps, and one
-disk can be lost. rebuild_lock_model.py shows that the decisions of different nodes exclude each other, so each is
-one step here.
+replica lacks a write, can read it, or has applied it and cannot read it (an unreadable range). Any copies can have
+unreadable ranges, and one disk can be lost. rebuild_lock_model.py shows that the decisions of different nodes exclude
+each other, so each is one step here.
 
-A store with a gap is set aside only if:
+A store with an unreadable range is set aside only if:
   - no other replica is being rebuilt (mutant beside_rebuild);
-  - for each of its slots, some other replica has all its dots (ignores_dots) and no gap in that slot (trusts_peers).
+  - for each of its slots, some other replica has all its dots (ignores_dots) and no unreadable range in that slot
+    (trusts_peers).
 
-A rebuild merges what each source can read, and gains the dots of a source only if it has met no gap. It does not read
-a slot whose digest is equal (reads_equal_slots). A source with a gap counts only if the rebuild has all its dots
-(gap_ignored). The rebuild ends when both sources count.
+A rebuild merges what each source can read, and gains the dots of a source only if it has met no unreadable range. It
+does not read a slot whose digest is equal (reads_equal_slots). A source with an unreadable range counts only if the
+rebuild has all its dots (unreadable_range_ignored). The rebuild ends when both sources count.
 
 Checked:
   - No write loses its last readable copy because a store is set aside.
@@ -26,9 +27,9 @@ import sys
 
 import states
 
-MUTANTS = ("beside_rebuild", "ignores_dots", "trusts_peers", "reads_equal_slots", "gap_ignored")
+MUTANTS = ("beside_rebuild", "ignores_dots", "trusts_peers", "reads_equal_slots", "unreadable_range_ignored")
 REPLICAS, SLOTS = range(3), range(2)
-LACKS, READS, GAP = "-", "r", "x"
+LACKS, READS, UNREADABLE = "-", "r", "x"
 
 # A replica is (its copy of each slot, its dots, the sources that count or None if it is not being rebuilt).
 EMPTY = ((LACKS,) * len(SLOTS), frozenset(), frozenset())
@@ -41,7 +42,9 @@ def replace(items, index, item):
 
 def starts():
     columns = [
-        column for column in itertools.product((LACKS, READS, GAP), repeat=len(REPLICAS)) if column.count(LACKS) <= 1
+        column
+        for column in itertools.product((LACKS, READS, UNREADABLE), repeat=len(REPLICAS))
+        if column.count(LACKS) <= 1
     ]
     for chosen in itertools.product(columns, repeat=len(SLOTS)):
         state = tuple((copy, frozenset(s for s in SLOTS if copy[s] != LACKS), None) for copy in zip(*chosen))
@@ -51,11 +54,11 @@ def starts():
 
 def may_set_aside(replica, others, mutant):
     copy, dots, _ = replica
-    if GAP not in copy or (any(counted is not None for _, _, counted in others) and mutant != "beside_rebuild"):
+    if UNREADABLE not in copy or (any(counted is not None for _, _, counted in others) and mutant != "beside_rebuild"):
         return False
     return all(
         any(
-            (dots <= their_dots or mutant == "ignores_dots") and (theirs[s] != GAP or mutant == "trusts_peers")
+            (dots <= their_dots or mutant == "ignores_dots") and (theirs[s] != UNREADABLE or mutant == "trusts_peers")
             for theirs, their_dots, _ in others
         )
         for s in SLOTS
@@ -66,11 +69,11 @@ def may_set_aside(replica, others, mutant):
 def copy_from(replica, source, index, mutant):
     """Return the rebuilding replica after one copy from `source`, whose number is `index`."""
     (copy, dots, counted), (theirs, their_dots, _) = replica, source
-    has_gap = any(theirs[s] == GAP and (copy[s] == LACKS or mutant == "reads_equal_slots") for s in SLOTS)
+    has_unreadable = any(theirs[s] == UNREADABLE and (copy[s] == LACKS or mutant == "reads_equal_slots") for s in SLOTS)
     copy = tuple(READS if theirs[s] == READS else copy[s] for s in SLOTS)
-    if not has_gap:
+    if not has_unreadable:
         dots |= their_dots
-    if their_dots <= dots or mutant == "gap_ignored":
+    if their_dots <= dots or mutant == "unreadable_range_ignored":
         counted |= {index}
     return copy, dots, None if len(counted) == len(REPLICAS) - 1 else counted
 

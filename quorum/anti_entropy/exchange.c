@@ -202,8 +202,7 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
         if (delivered && partition->sent_version[theirs] == partition->vector_version &&
             digest_of(&partition->vector, env->replicas[p].epoch,
                       vnode_is_excluded(anti_entropy->vnodes, p),
-                      vnode_transfer_reason(anti_entropy->vnodes, p) == TRANSFER_TRUNCATED) !=
-                believed) {
+                      vnode_is_behind(anti_entropy->vnodes, p)) != believed) {
             env->stats.anti_entropy_digest_mismatches++;
             vnode_report_again(partition, (unsigned)theirs);
         }
@@ -280,13 +279,13 @@ static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
 /* Return the entry with which a report lists a vnode that is catching up. */
 static struct message_catching_up catching_up_of(const struct vnodes *vnodes, uint16_t partition)
 {
-    enum transfer_reason reason = vnode_transfer_reason(vnodes, partition);
     /* The push phase counts too: no other replica may start a rebuild during it. */
-    bool rebuilding = reason == TRANSFER_CORRUPT || vnode_is_untrusted(vnodes, partition);
+    bool rebuilding =
+        vnode_is_in_corruption_rebuild(vnodes, partition) || vnode_is_untrusted(vnodes, partition);
 
     return (struct message_catching_up){.partition = partition,
                                         .rebuilding = rebuilding,
-                                        .behind = !rebuilding && reason == TRANSFER_TRUNCATED};
+                                        .behind = vnode_is_behind(vnodes, partition)};
 }
 
 /* Return true if replica `theirs` is to get the dot set in this round. In another region, it gets a

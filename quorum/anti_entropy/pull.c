@@ -56,10 +56,10 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
 
     ASSERT(env->replicas[index].self >= 0);
     uint32_t unable = pull->truncated_by | pull->unverified;
-    enum transfer_reason reason = pull->unverified != 0 ? TRANSFER_SUSPECT : TRANSFER_TRUNCATED;
+    bool is_suspect = pull->unverified != 0;
 
     if (vnode_is_excluded(anti_entropy->vnodes, index) ||
-        vnode_transfer_reason(anti_entropy->vnodes, index) == reason) {
+        (vnode_is_behind(anti_entropy->vnodes, index) && !is_suspect)) {
         return;
     }
     for (unsigned i = 0; i < count; i++) {
@@ -70,8 +70,9 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
             return;
         }
     }
-    env->stats.anti_entropy_unverified += pull->unverified != 0;
-    catchup_begin(anti_entropy->transfers, index, reason, unable);
+    env->stats.anti_entropy_unverified += is_suspect;
+    catch_up_begin(anti_entropy->transfers, index,
+                   is_suspect ? &KIND_SUSPECT_CATCH_UP : &KIND_CATCH_UP, unable);
 }
 
 uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)

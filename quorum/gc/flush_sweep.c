@@ -221,7 +221,7 @@ static void end_pass(struct flush_sweep *flush)
                                flush->databases & ((1U << QUORUM_DATABASES) - 1));
         /* A cleanup deletes the range tombstones first, so the pass has skipped their keys. Those
          * still need entries for the undo, until the cleanup ends. */
-        if (vnode_transfer_reason(flush->sweep->vnodes, flush->partition) != TRANSFER_DROPPING ||
+        if (!vnode_is_in_cleanup(flush->sweep->vnodes, flush->partition) ||
             MUTANT(undo_ends_at_cleanup)) {
             undo_on_swept(&flush->sweep->store->undo, flush->partition);
         }

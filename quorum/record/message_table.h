@@ -518,7 +518,7 @@ MESSAGE(31, STORE_EPOCHS, store_epochs, NO_KEY, EPOCH_NONE,
 
 /* Partition transfer: asks for the next chunk, or for the digests of the remaining slots. */
 MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
-        transfer_send_on_request, &keyspace->transfers, true,
+        transfers_on_chunk_request, &keyspace->transfers, true,
     /* The sender's cursor: a key, or a slot u16 and six bytes 0xff for the end of that slot. It is
      * empty at the beginning. */
     FIELD_BYTES(1, after)
@@ -536,7 +536,8 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
     /* The sender will take the place of a voter. The response waits for the locks in the partition,
      * and has `handed`. */
     FIELD_NUMBER(9, bool, takes_over)
-    /* If a file is corrupt, the sender wants a chunk with `has_gap` instead of a refusal. */
+    /* At an unreadable range, the sender wants a chunk with `has_gap` instead of a refusal. The
+     * names of released fields are frozen, and "gap" means an unreadable range in them. */
     FIELD_NUMBER(10, bool, accepts_gaps))
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
@@ -554,7 +555,7 @@ MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
     /* The dot set of a corrupt sender, whose `vector` is empty. The receiver gains none of these
      * dots, but drops a sibling among them that a listed version can have replaced. */
     FIELD_POINTER(9, message_vector, withheld)
-    /* The sender cannot read a part of the partition, so keys may be missing. `vector` is empty. */
+    /* The sender has an unreadable range, so keys may be missing. `vector` is empty. */
     FIELD_NUMBER(10, bool, has_gap)
     /* From a leaving member: its recent log entries whose dots the request lacked, oldest first. */
     FIELD_LIST(11, message_logged, logged))

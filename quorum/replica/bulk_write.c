@@ -354,7 +354,7 @@ static enum refuse_reason refusal_of(const struct bulk_writes *writes, uint16_t 
     if (writes->env->replicas[partition].self < 0) {
         return REFUSE_NOT_REPLICA;
     }
-    if (vnode_transfer_reason(&writes->layer->vnodes, partition) == TRANSFER_DROPPING) {
+    if (vnode_refuses_requests(&writes->layer->vnodes, partition)) {
         return REFUSE_CATCHING_UP; /* Cleanup would delete the keys. */
     }
     return writes->env->write_stall == WRITE_STALL_STOPPED ? REFUSE_BUSY : 0;

@@ -470,7 +470,7 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         send_refusal(env, from, message, REFUSE_NOT_REPLICA);
         return;
     }
-    if (vnode_transfer_reason(replica->vnodes, message->partition) == TRANSFER_DROPPING) {
+    if (vnode_refuses_requests(replica->vnodes, message->partition)) {
         send_refusal(env, from, message, REFUSE_CATCHING_UP); /* Cleanup would delete a write. */
         return;
     }

@@ -120,9 +120,8 @@ enum {
 /* Return true if a vnode has discarded its dot set, or is about to. */
 static bool is_rebuilding(const struct scrub *scrub, uint16_t partition)
 {
-    enum transfer_reason reason = vnode_transfer_reason(scrub->vnodes, partition);
-
-    return reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT;
+    return vnode_has_lost_data(scrub->vnodes, partition) ||
+           vnode_is_in_corruption_rebuild(scrub->vnodes, partition);
 }
 
 /* Return true if a corrupt vnode may be rebuilt now: all other replicas are live, and none is
@@ -145,7 +144,7 @@ static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
         return false; /* The transfer could not read the local records. */
     }
     return health->corrupt && !is_rebuilding(scrub, partition) &&
-           vnode_transfer_reason(scrub->vnodes, partition) != TRANSFER_DROPPING &&
+           !vnode_is_in_cleanup(scrub->vnodes, partition) &&
            placement_has_other_copy(env, partition) && health->not_before_ns <= env->now.ns &&
            scrub->vnodes->partitions[partition].peers_rebuilding == 0;
 }

@@ -358,7 +358,7 @@ static void check_slots(struct disk_scan *disk_scan, struct bytes last)
     uint32_t end = slot_partition_first(partition + 1U, env->options.partitions_count);
     bool is_only_copy = !placement_has_other_copy(env, partition);
 
-    if (vnode_transfer_reason(disk_scan->vnodes, partition) == TRANSFER_CORRUPT) {
+    if (vnode_is_in_corruption_rebuild(disk_scan->vnodes, partition)) {
         /* The rebuild may still rewrite lost records from the cache. Its end requests a scan. */
         summary_invalidate(disk_scan->summary, partition);
     }
@@ -393,7 +393,7 @@ static void partition_end(struct disk_scan *disk_scan)
         if (!disk_scan->is_resumed) { /* A suspicion may concern the part that was read earlier. */
             health_on_intact(disk_scan->health, partition);
         }
-    } else if (vnode_transfer_reason(disk_scan->vnodes, partition) != TRANSFER_CORRUPT) {
+    } else if (!vnode_is_in_corruption_rebuild(disk_scan->vnodes, partition)) {
         disk_scan_request(disk_scan, partition); /* A record was discarded during the scan. */
     }
     if (!disk_scan->is_resumed) {

@@ -45,8 +45,8 @@ void deleter_free(struct deleter *deleter)
     }
 }
 
-/* Delete one key. Return false if a read of the key is in flight, which would put it back into the
- * cache. */
+/* Delete one key. If a read of the key is in flight, its result would put the key back into the
+ * cache. In that case, do nothing and return false. */
 static bool drop_key(struct vnode_layer *layer, const struct quorum_scanned *entry)
 {
     struct env *env = layer->env;
@@ -66,7 +66,7 @@ static bool drop_key(struct vnode_layer *layer, const struct quorum_scanned *ent
     bool held = store_peek_for(&layer->store, entry->key, LOAD_TO_CHANGE, &before, &sequence);
     if (!held && object_decode(entry->value, entry->key, &env->step, &before) == OK) {
         store_cache_scanned(&layer->store, entry->key, entry->value);
-        /* Get the record as the key counts see it. */
+        /* Read the record back from the cache, in the form in which the key counts include it. */
         held = store_peek(&layer->store, entry->key, &before, &sequence);
         ASSERT(held);
     }
@@ -74,6 +74,7 @@ static bool drop_key(struct vnode_layer *layer, const struct quorum_scanned *ent
         store_save(&layer->store, entry->key, &empty, &before);
         return true;
     }
+    /* The record is unreadable, so the bookkeeping cannot be told what it held. */
     undo_on_lost(&layer->store.undo, entry->key);
     summary_on_lost(&layer->summary, entry->key);
     quarantine_on_saved(&layer->quarantine, entry->key);

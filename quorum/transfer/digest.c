@@ -15,7 +15,7 @@
 enum {
     /* Equal slots next to a differing one are copied too if they hold less than this fraction of a
      * chunk, because skipping them would cost more. */
-    GAP_DIVISOR = 16,
+    EQUAL_COST_DIVISOR = 16,
 };
 
 /* Return true if the digests describe what was written: no record is quarantined, and no range
@@ -53,7 +53,8 @@ const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t pa
     ASSERT(first <= end);
     list->usable =
         digests_are_usable(layer, partition) && health_is_intact(&layer->health, partition);
-    /* A receiver learns of an orphan only when it merges the key. */
+    /* A receiver learns that a version is an orphan only when it merges the key, so a slot with an
+     * orphan must not be skipped. */
     const bool *has_orphan = orphan_set_slots(&layer->orphans, partition);
     struct message_slot_digest *slots =
         ARENA_ARRAY(&env->step, struct message_slot_digest, end - first);
@@ -74,9 +75,9 @@ const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t pa
     return list;
 }
 
-/* Return false if every local record must be read. The only replica looks for unreadable ones, of
- * which a leaving member may hold the last intact copy. It has done so before a comparison is
- * exact. */
+/* Return false if no slot may be skipped. That is so for the only replica of a partition: it reads
+ * all its records to find the unreadable ones, because a leaving member may hold the last intact
+ * copy of them. Once a comparison is exact, it has made that attempt already. */
 static bool may_skip(const struct vnode_layer *layer, const struct digest_comparison *comparison)
 {
     return !comparison->copies_all &&
@@ -84,16 +85,19 @@ static bool may_skip(const struct vnode_layer *layer, const struct digest_compar
            digests_are_usable(layer, comparison->partition);
 }
 
-/* Compare the entries of a list with the local slots of `all`. Without `usable`, all differ. */
+/* Compare the entries of a list with the local slots in the range `all`, and return the first run
+ * of slots to copy. The run ends at the first stretch of equal slots that is worth skipping. If
+ * `usable` is false, all slots differ. */
 static struct slot_difference compare_slots(const struct vnode_layer *layer,
                                             struct slot_difference all,
                                             const struct message_digests *list, bool usable,
                                             bool is_exact)
 {
-    uint64_t zeros_max = layer->env->config->transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
+    uint64_t equal_cost_max =
+        layer->env->config->transfer_chunk_keys * VERSION_COST / EQUAL_COST_DIVISOR;
     struct slot_difference difference = {all.end, all.end, 0};
-    uint64_t gap = 0; /* The cost of the equal slots since the last differing one. */
-    uint32_t gap_begin = all.end;
+    uint64_t equal_cost = 0; /* The cost of the equal slots since the last differing one. */
+    uint32_t equal_begin = all.end;
     uint32_t at = 0;
 
     for (uint32_t slot = all.first; slot < all.end; slot++) {
@@ -106,18 +110,18 @@ static struct slot_difference compare_slots(const struct vnode_layer *layer,
         }
         if (usable && digest != DIGEST_UNKNOWN &&
             digest == summary_slot_digest(&layer->summary, slot)) {
-            gap += is_exact ? zeros_max + 1 : cost;
-            if (gap > zeros_max) {
-                difference.end = MIN(difference.end, gap_begin);
+            equal_cost += is_exact ? equal_cost_max + 1 : cost;
+            if (equal_cost > equal_cost_max) {
+                difference.end = MIN(difference.end, equal_begin);
             }
             continue;
         }
         if (difference.first == all.end) {
-            difference.first = gap > zeros_max ? slot : all.first;
+            difference.first = equal_cost > equal_cost_max ? slot : all.first;
         }
         difference.cost += cost;
-        gap = 0;
-        gap_begin = slot + 1;
+        equal_cost = 0;
+        equal_begin = slot + 1;
     }
     ASSERT(difference.first < difference.end || difference.first == all.end);
     return at == list->slots_count ? difference : all;
@@ -137,8 +141,9 @@ struct slot_difference digest_compare(const struct vnode_layer *layer,
         return all;
     }
     bool usable = list->usable && may_skip(layer, comparison);
-    /* A new vnode must also get the tombstones that it covers (restore_tombstones, receiver.c). */
-    if (usable && comparison->is_drain && dotset_covers(&vnode->vector, &list->dots)) {
+    /* Only the copy of a leaving member is skipped by its dots. From any other sender, the vnode
+     * may need records whose dots it has already, such as tombstones. */
+    if (usable && comparison->sender_is_leaving && dotset_covers(&vnode->vector, &list->dots)) {
         return (struct slot_difference){all.end, all.end, 0};
     }
     return compare_slots(layer, all, list, usable, comparison->is_exact);

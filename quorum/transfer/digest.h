@@ -1,16 +1,20 @@
 /* quorum/transfer/digest.h - compares two copies of a partition slot by slot, without a disk read.
  *
+ * Each node keeps in memory a *digest* of every slot, which is a hash of its versions, and its
+ * *cost*, which is about the number of bytes to copy (vnode/summary.h). The sender lists both for
+ * all slots that are not empty.
+ *
  * Merging two identical states of a key changes nothing, whatever the dot sets are. So a transfer
- * may pass over every slot in which both replicas hold the same versions, and still adopt the
- * sender's dot set (skip_equal in model/partition_model.py). The receiver compares in the step in
- * which it advances its cursor, so that no write can come between the two.
+ * may skip every slot whose digests are equal, and still gain the sender's dots (skip_equal in
+ * model/partition_model.py). The receiver compares in the same step in which it moves its cursor,
+ * so that no write can come between the two.
  *
- * A leaving member receives no more writes, so its slots soon differ from those of the replicas. A
- * replica therefore also passes over all of them if it has applied every dot that the member has
- * applied or stores.
+ * A leaving member receives no more writes, so its slots soon differ from those of the replicas,
+ * although it has nothing new. A replica therefore skips all of them if it has applied every dot
+ * that the member has applied or stores.
  *
- * The list omits empty slots. No slot counts as equal if `usable` is false, and neither does one
- * with DIGEST_UNKNOWN. vnode/summary.h defines digest and cost. */
+ * A sender that cannot rely on its digests clears `usable` in the list, or gives single slots
+ * DIGEST_UNKNOWN. Those slots never count as equal. */
 #pragma once
 
 #include "quorum/record/message.h"
@@ -22,8 +26,10 @@ struct digest_comparison {
     uint16_t partition;
     struct bytes cursor; /* The slots before it are left out. */
     bool copies_all;     /* No slot counts as equal. */
-    bool is_exact; /* No equal slot is copied along with its neighbours: it may be unreadable. */
-    bool is_drain; /* The sender is a leaving member. */
+    /* Normally a few equal slots between differing ones are copied too, which saves requests. After
+     * a scan has failed, they are not, because they may be the unreadable ones. */
+    bool is_exact;
+    bool sender_is_leaving; /* The sender is a leaving member. */
 };
 
 /* The result of a comparison. The slots before `first` are equal. */

@@ -9,8 +9,8 @@
 #include "quorum/transfer/transfer.h"
 
 enum {
-    /* The rate is sampled at an interval of this share of the remaining time, within these limits.
-     * A longer stall voids it. */
+    /* The rate is measured over a window of one sixteenth of the remaining time, within these
+     * limits. If no transfer advances for a whole window, the rate is unknown. */
     WINDOW_DIVISOR = 16,
     WINDOW_MIN_S = 5,
     WINDOW_MAX_S = 60,
@@ -67,8 +67,7 @@ void estimate_on_comparison(struct transfers *transfers, struct transfer *transf
     struct transfer_measures *measures = &transfers->report.measures;
 
     estimate_on_progress(transfers, 0);
-    if (receiver_has_compared(transfer->receiver) ||
-        transfer->progress.reason == TRANSFER_DRAINING) {
+    if (receiver_has_compared(transfer->receiver) || transfer->kind->size == TRANSFER_SIZE_SMALL) {
         return;
     }
     if (transfer->sources.merged_count == 0) {
@@ -94,7 +93,7 @@ static double cost_left(const struct transfers *transfers, uint32_t *count)
     *count = uncompared;
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         const struct transfer *transfer = transfers->by_partition[p];
-        if (transfer == NULL || transfer->progress.reason == TRANSFER_DROPPING) {
+        if (transfer == NULL || transfer->kind->size == TRANSFER_SIZE_NONE) {
             continue;
         }
         (*count)++;
@@ -102,7 +101,7 @@ static double cost_left(const struct transfers *transfers, uint32_t *count)
         if (receiver_has_compared(transfer->receiver)) {
             cost += (double)receiver_cost_left(transfer->receiver);
             cost += is_first ? later * (double)transfer->first_cost : 0;
-        } else if (is_first && transfer->progress.reason != TRANSFER_DRAINING) {
+        } else if (is_first && transfer->kind->size == TRANSFER_SIZE_AVERAGE) {
             uncompared++;
         }
     }
@@ -145,7 +144,7 @@ static void log_start(struct transfers *transfers)
 
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         const struct transfer *transfer = transfers->by_partition[p];
-        behind += transfer != NULL && transfer->progress.reason == TRANSFER_TRUNCATED;
+        behind += transfer != NULL && transfer->kind->effects.is_behind;
     }
     if (behind > 0) {
         env_log(transfers->env, LOG_INFO,

@@ -1,12 +1,14 @@
 /* quorum/transfer/estimate.h - estimates the remaining time of this node's incoming transfers, and
  * logs their progress.
  *
- * Each transfer learns the cost of its differing slots from its first comparison (digest.h). A
- * partition that has not been compared, or has not begun to move, counts as an average one. A
- * second source is expected to differ by as much as those before it did. The estimate divides the
- * remaining cost by the recent rate, so it holds for partitions of any size and follows changes in
- * the load. The rate is measured over a longer time if the end is far away, which evens out the
- * oscillation of the throttle. */
+ * Work is measured as *cost*, which is about the number of bytes to copy. Each transfer learns the
+ * cost of its differing slots from its first comparison (digest.h). A partition that has not been
+ * compared, or has not begun to move, counts as an average one. A second source is expected to
+ * differ by as much as the second sources of other partitions did.
+ *
+ * The estimate divides the remaining cost by the recent rate, so it holds for partitions of any
+ * size and follows changes in the load. If the end is far away, the rate is measured over a longer
+ * time, which evens out the oscillation of the throttle. */
 #pragma once
 
 #include <stdbool.h>

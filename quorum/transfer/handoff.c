@@ -1,14 +1,16 @@
 #include "quorum/transfer/handoff.h"
 
 #include "base/mutant.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/record/message.h"
 #include "quorum/replica/epoch_fence.h"
+#include "quorum/transfer/cleanup.h"
+#include "quorum/transfer/data_loss.h"
 #include "quorum/transfer/estimate.h"
-#include "quorum/transfer/push.h"
 #include "quorum/transfer/receiver.h"
 #include "quorum/transfer/sources.h"
 #include "quorum/transfer/store_epoch.h"
@@ -20,84 +22,81 @@
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/vnodes.h"
 
-/* Cleanup: deleting a partition of which this node is no longer a replica.
- *
- * The dot set and dot log go first, in one batch that also voids the partition's entries in older
- * log segments. So no restart brings back dots whose keys are gone. The counter of this node's own
- * dots stays forever, because the node may become a replica again. deleter.h then deletes the keys.
- * Until the cleanup ends, the vnode accepts no writes, even if it has become a replica again. */
+/* ---- Joining ---- */
 
-/* Begin to delete a partition. The replicas must hold all writes that were applied here, or have
- * stopped waiting for them. */
-static void cleanup_begin(struct transfers *transfers, uint16_t index)
+static unsigned join_sources_needed(const struct transfer *transfer)
 {
-    vnode_clear_tombstones(&transfers->vnodes->partitions[index], SIZE_MAX);
-    vnode_unpin_all(&transfers->vnodes->partitions[index]);
-    vnode_save_pins(transfers->vnodes, index);
-    handoff_state_set_dropped(transfers->vnodes, index);
-    handoff_state_set_copied(transfers->vnodes, index, 0);
-    transfer_discard_vnode(transfers, index);
-    transfer_begin(transfers, index, TRANSFER_DROPPING);
+    return handoff_joins_needed(transfer->all->vnodes, transfer->partition);
 }
 
-/* Adapt a vnode's transfer to new replicas: restart it if this replica still needs it, and
- * otherwise cancel it. A cleanup continues. */
-static void adapt_transfer(struct transfers *transfers, uint16_t index)
+/* A join may not use the space that `disk-reserve` keeps free. The old replicas still hold the
+ * data, so nothing is at risk while the join waits. */
+static bool join_has_disk_space(const struct transfer *transfer)
 {
-    struct vnode *partition = &transfers->vnodes->partitions[index];
-
-    if (transfers->by_partition[index] != NULL &&
-        transfers->by_partition[index]->progress.sending_writes) {
-        push_stop(transfers, index);
-    }
-    struct transfer *transfer = transfers->by_partition[index];
-    if (transfer == NULL || transfer->progress.reason == TRANSFER_DROPPING) {
-        return;
-    }
-    if (vnode_is_catching_up(transfers->vnodes, index) &&
-        transfers->env->replicas[index].self >= 0) {
-        receiver_restart(transfer->receiver);
-        sources_reset(transfers, transfer);
-        transfer->lock_serial = 0;
-        transfer_save(transfers, transfer);
-        return;
-    }
-    transfer_free(transfers, transfer);
-    vnode_mark_changed(partition);
-    transfer_delete_record(transfers, index);
+    return disk_space_here(transfer->all->env, false /* may use the reserve */);
 }
 
-/* ---- Joining and draining ---- */
-
-/* Return true if the vnode counts as joined when the transfer ends. */
-static bool transfer_joins(const struct transfers *transfers, const struct transfer *transfer)
+bool handoff_is_in_joint_epoch(const struct transfer *transfer)
 {
-    return transfers->env->replica_sets[transfer->partition].old.count > 0 &&
-           !transfer->merges_all && !transfer_fetches_missed_writes(transfer->progress.reason) &&
-           transfer->progress.reason != TRANSFER_DRAINING;
+    return transfer->all->env->replica_sets[transfer->partition].old.count > 0;
 }
 
-bool handoff_succeeds_voters(const struct transfers *transfers, const struct transfer *transfer)
+/* When the replicas change again, a join or a drain is cancelled. handoff_next then begins the step
+ * that the new epoch needs. */
+const struct transfer_kind KIND_JOIN = {
+    .reason = TRANSFER_JOINING,
+    .effects = {.counts_toward_quorum = true},
+    .is_handoff = true,
+    .sources = sources_authoritative,
+    .sources_needed = join_sources_needed,
+    .score = sources_score_copy,
+    .has_enough = sources_have_enough_copies,
+    .counts_own_copy = true,
+    .rules = {.takes_over = true, .accepts_unreadable_ranges = true, .sender_is_old_replica = true},
+    .has_disk_space = join_has_disk_space,
+    .on_new_replicas = transfer_cancel,
+    .completes_join = handoff_is_in_joint_epoch,
+};
+
+/* ---- Draining ---- */
+
+static const uint16_t *leaving_members(const struct transfer *transfer, unsigned *count)
 {
-    return (transfer->progress.reason == TRANSFER_DATA_LOSS && !transfer->is_unsynced) ||
-           (transfer_joins(transfers, transfer) &&
-            handoff_joins_needed(transfers->vnodes, transfer->partition) > 0);
+    const struct replica_sets *replicas = &transfer->all->env->replica_sets[transfer->partition];
+
+    *count = replicas->leaving_count;
+    return replicas->leaving;
 }
 
-void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer)
+/* One transfer drains one member. If several are leaving, handoff_next begins another one. */
+static unsigned one_source(const struct transfer *transfer)
 {
-    uint16_t partition = transfer->partition;
-
-    ASSERT(transfer->progress.reason != TRANSFER_DROPPING);
-    if (handoff_succeeds_voters(transfers, transfer)) {
-        handoff_state_set_copied(transfers->vnodes, partition,
-                                 transfers->env->replicas[partition].epoch);
-    }
-    if (transfer_joins(transfers, transfer)) {
-        handoff_state_set_joined(transfers->vnodes, partition);
-    }
+    (void)transfer;
+    return 1;
 }
 
+static bool has_merged_one(struct transfer *transfer)
+{
+    return transfer->sources.merged_count >= 1;
+}
+
+static uint64_t score_if_not_drained(const struct transfer *transfer, uint16_t member)
+{
+    return handoff_has_drained(transfer->all->vnodes, transfer->partition, member) ? 0 : 1;
+}
+
+/* Suppose that the disks of n1 and n2 are full, and each has handed a partition to the other.
+ * Neither may delete its old copy before the other has drained it. If a drain needed free space,
+ * they would wait for each other forever. A comparison stores no keys, and is usually all that a
+ * drain needs, so it is allowed on a full disk. */
+static bool drain_has_disk_space(const struct transfer *transfer)
+{
+    return !receiver_wants_keys(transfer->receiver) ||
+           disk_space_here(transfer->all->env, true /* may use the reserve */);
+}
+
+/* Tell a leaving member that its copy is merged here. The member may then delete the copy, so the
+ * message waits until the merged keys are durable. */
 static void send_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member)
 {
     struct message message = {
@@ -108,14 +107,32 @@ static void send_drained(struct transfers *transfers, uint16_t partition, uint16
                       group_commit_newest(transfers->commit));
 }
 
-void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member)
+static void on_drained(struct transfer *transfer, uint16_t leaving_member)
 {
+    struct transfers *transfers = transfer->all;
+    uint16_t partition = transfer->partition;
+
     if (replica_sets_is_leaving(&transfers->env->replica_sets[partition], leaving_member) &&
         !handoff_has_drained(transfers->vnodes, partition, leaving_member)) {
         handoff_state_add_drained(transfers->vnodes, partition, leaving_member);
         send_drained(transfers, partition, leaving_member);
     }
 }
+
+const struct transfer_kind KIND_DRAIN = {
+    .reason = TRANSFER_DRAINING,
+    .effects = {.counts_toward_quorum = true},
+    .is_handoff = true,
+    .size = TRANSFER_SIZE_SMALL,
+    .sources = leaving_members,
+    .sources_needed = one_source,
+    .score = score_if_not_drained,
+    .has_enough = has_merged_one,
+    .rules = {.accepts_unreadable_ranges = true, .sender_is_leaving = true},
+    .has_disk_space = drain_has_disk_space,
+    .on_copied = on_drained,
+    .on_new_replicas = transfer_cancel,
+};
 
 void handoff_confirm_drained(struct transfers *transfers, uint16_t partition)
 {
@@ -138,6 +155,8 @@ void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_
     }
 }
 
+/* ---- Changes of the replicas ---- */
+
 void handoff_next(struct transfers *transfers, uint16_t partition)
 {
     struct env *env = transfers->env;
@@ -151,14 +170,15 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
             cleanup_begin(transfers, partition); /* No replica will request this copy any more. */
         }
     } else if (handoff_must_join(transfers->vnodes, partition)) {
-        transfer_begin(transfers, partition, TRANSFER_JOINING);
+        transfer_begin(transfers, partition, &KIND_JOIN);
         estimate_on_join(transfers);
     } else if (handoff_must_drain(transfers->vnodes, partition)) {
-        transfer_begin(transfers, partition, TRANSFER_DRAINING);
+        transfer_begin(transfers, partition, &KIND_DRAIN);
     }
 }
 
-/* Within one epoch `leaving` only shrinks, in whatever order the updates arrive. */
+/* Take the members off the list of leaving members that `update` no longer names. Within one epoch
+ * that list only shrinks, so the order in which the updates arrive does not matter. */
 static void leaving_shrink(struct transfers *transfers, uint16_t partition,
                            const struct replica_sets *update)
 {
@@ -169,16 +189,21 @@ static void leaving_shrink(struct transfers *transfers, uint16_t partition,
     vnode_recheck_tombstones(&transfers->vnodes->partitions[partition]);
     handoff_state_save(transfers->vnodes, partition);
     struct transfer *transfer = transfers->by_partition[partition];
-    if (transfer != NULL && transfer->progress.reason == TRANSFER_DRAINING) {
-        adapt_transfer(transfers, partition);
+    if (transfer != NULL && transfer->kind == &KIND_DRAIN) {
+        transfer_cancel(transfer); /* Its sender may no longer be on the list. */
     }
     handoff_next(transfers, partition);
 }
 
-/* Return true if this node has lost the record of a join. A node becomes a replica outside a joint
- * epoch, or an old replica in one, only after it has durably joined. If it has no record of that,
- * and has lost data before, then it has lost the joined data too. A forced reconfiguration,
- * however, gives a partition without survivors to a sole old replica, which starts empty. */
+/* Suppose that n4 has joined a partition, and is then restored from an older disk. It learns of a
+ * configuration in which it is a full replica, but its disk knows nothing of the partition. A node
+ * becomes a full replica (one outside a joint epoch, or an old replica in one) only after it has
+ * durably joined. So n4 has lost the joined data, and must be rebuilt.
+ *
+ * Return true in that situation. `before` is the list of replicas that this node knew until now,
+ * and a store epoch above 0 shows that the node has lost data at some time. There is one exception:
+ * a forced reconfiguration gives a partition without survivors to a single old replica, which is
+ * meant to start empty. */
 static bool lost_handoff_state(const struct transfers *transfers, uint16_t partition,
                                const struct replica_list *before)
 {
@@ -191,6 +216,7 @@ static bool lost_handoff_state(const struct transfers *transfers, uint16_t parti
            has_joined && !MUTANT(restored_replica_skips_transfer);
 }
 
+/* Enter a new epoch of a partition, and let every module that depends on its replicas react. */
 static void change_replicas(struct transfers *transfers, uint16_t index,
                             const struct replica_sets *replicas)
 {
@@ -200,13 +226,12 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
     placement_set(transfers->env, index, replicas);
     vnode_on_replicas(&transfers->vnodes->partitions[index]);
     handoff_state_reset(transfers->vnodes, index,
-                        before.self >= 0 &&
-                            vnode_transfer_reason(transfers->vnodes, index) != TRANSFER_DROPPING);
-    adapt_transfer(transfers, index);
+                        before.self >= 0 && !vnode_is_in_cleanup(transfers->vnodes, index));
+    transfer_on_new_replicas(transfers, index);
     quarantine_on_replicas(transfers->quarantine, index);
     if (lost_handoff_state(transfers, index, &before)) {
         transfer_reset_vnode(transfers, index);
-        transfer_begin(transfers, index, TRANSFER_DATA_LOSS);
+        transfer_begin(transfers, index, &KIND_DATA_LOSS);
     }
     vnodes_notify_replicas(transfers->vnodes, index);
     health_on_replicas(transfers->health, index);
@@ -245,7 +270,7 @@ void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
     } else if (replicas->epoch == known->epoch) {
         leaving_shrink(transfers, partition, replicas);
         if (placement_update(env, partition, replicas)) {
-            /* A lost replica will never finish its rebuild. */
+            /* A replica that an operator has removed will never finish its rebuild. */
             vnode_set_peers_rebuilding(&transfers->vnodes->partitions[partition],
                                        env->replicas[partition].lost, false);
         }

@@ -1,22 +1,30 @@
 /* quorum/transfer/handoff.h - moves a partition to its new replicas while it serves requests.
  *
- * model/move_model.py is the specification. (Hinted handoff is another mechanism: hints/hints.h.)
+ * A move takes two epochs, and has three steps. model/move_model.py is the specification, and
+ * transfer.h follows one move through the files. (Hinted handoff is another mechanism: see
+ * hints/hints.h.)
  *
- *   joint epoch  a new replica     TRANSFER_JOINING: merges the copies of enough old replicas
- *   next epoch   every replica     TRANSFER_DRAINING: merges the copy of each leaving member
- *                a leaving member  keeps its copy until all replicas confirm, then
- *                                  TRANSFER_DROPPING: the cleanup
+ *   epoch   who                step
+ *   joint   each new replica   joins: it merges the copies of enough old replicas
+ *   next    every replica      drains: it merges the copy of each leaving member, which is a
+ *                              former replica that may hold a write that reached nobody else
+ *   next    a leaving member   cleans up (cleanup.h), once all replicas have drained it
  *
- * Joining and draining vnodes answer reads and acknowledge writes. That is safe because the old
- * replicas still form quorums in a joint epoch, and because merging is idempotent. An epoch is
- * durable with the batch that is open when it is applied, and so before any response given under
- * it. */
+ * A vnode that joins or drains answers reads and acknowledges writes, although it may lack data.
+ * That is safe because every request of a joint epoch also needs a quorum of the old replicas, and
+ * because merging a version twice changes nothing.
+ *
+ * A new epoch is written to the batch that is open when the node learns of it. It is therefore
+ * durable before any response is sent under it. */
 #pragma once
 
 #include "quorum/record/replicas.h"
 
 struct transfer;
+struct transfer_kind;
 struct transfers;
+
+extern const struct transfer_kind KIND_JOIN, KIND_DRAIN;
 
 /* Apply a committed configuration to a partition. An older epoch is ignored; the current epoch can
  * only shrink `leaving` and change the fallbacks. All members in `replicas` must exist. */
@@ -32,11 +40,6 @@ void handoff_next(struct transfers *transfers, uint16_t partition);
 void handoff_confirm_drained(struct transfers *transfers, uint16_t partition);
 /* On a leaving member, record a replica's confirmation. The last one starts the cleanup. */
 void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_t partition);
-/* Record that the whole copy of a leaving member is merged, and confirm that to the member. */
-void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member);
-/* Record what a completed transfer, other than a cleanup, means for the handoff of its vnode. */
-void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer);
-/* Rule 13 of model/txn_model.py. Return true if the vnode answers for the voters of earlier
- * attempts once the transfer ends. In all other cases, this node has been a voter itself and has
- * its log. */
-bool handoff_succeeds_voters(const struct transfers *transfers, const struct transfer *transfer);
+/* Return true if the partition of a transfer is in a joint epoch. A transfer that merges enough old
+ * replicas then completes the vnode's join, whatever its own reason is. */
+bool handoff_is_in_joint_epoch(const struct transfer *transfer);

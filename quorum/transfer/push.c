@@ -7,7 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
 #include "quorum/replica/missed_writes.h"
-#include "quorum/transfer/sources.h"
+#include "quorum/transfer/catch_up.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -15,60 +15,60 @@
 
 enum {
     PUSH_TIMEOUT_MS = 10000, /* The push phase ends even if a slow replica still lacks writes. */
-    /* With two anti-entropy rounds, the time until a report reflects a push. */
+    /* A push shows in the replica's reports within two rounds of anti-entropy plus this time. */
     REPORT_DELAY_MS = 500,
-    /* The push phase waits so long for a suspect replica, whose queue may be full for a moment. */
+    /* A replica can be suspect for a moment only because its queue is full. The push phase waits
+     * this long for it. */
     PUSH_SUSPECT_MS = 250,
 };
 
-void push_begin(struct transfers *transfers, uint16_t partition)
+void push_begin(struct transfers *transfers, uint16_t partition, const struct transfer_kind *kind)
 {
-    struct vnode *p = &transfers->vnodes->partitions[partition];
-    enum transfer_reason interrupted = vnode_transfer_reason(transfers->vnodes, partition);
-    struct dotset missing;
+    struct vnode *vnode = &transfers->vnodes->partitions[partition];
+    struct transfer *interrupted = transfers->by_partition[partition];
+    uint64_t now_ns = transfers->env->now.ns;
+    struct push_phase push = {.began_ns = now_ns, .all_live_ns = now_ns};
 
-    dotset_init(&missing);
-    if (transfers->by_partition[partition] != NULL) {
-        /* Remember the goal, in case the push is cancelled. */
-        dotset_copy(&missing, &transfers->by_partition[partition]->goal);
-        transfer_free(transfers, transfers->by_partition[partition]);
+    if (interrupted != NULL) {
+        push.interrupted_kind = interrupted->kind;
+        dotset_copy(&push.interrupted_dots, &interrupted->catch_up.wanted_dots);
+        transfer_free(transfers, interrupted);
     }
-    struct transfer *transfer = transfer_new(transfers, partition, TRANSFER_CORRUPT);
-    transfer->progress.sending_writes = true;
-    transfer->push.was_suspect = interrupted == TRANSFER_SUSPECT;
-    transfer->push.began_ns = transfer->push.all_live_ns = transfers->env->now.ns;
-    dotset_copy(&transfer->goal, &p->vector);
-    dotset_copy(&transfer->push.interrupted_goal, &missing);
-    dotset_release(&missing);
-    vnode_mark_changed(p);
+    dotset_copy(&push.own_dots, &vnode->vector);
+    transfer_new(transfers, partition, kind)->push = push;
+    vnode_mark_changed(vnode);
     transfer_schedule_by(&transfers->schedule, 0);
+}
+
+void push_release(struct transfer *transfer)
+{
+    dotset_release(&transfer->push.own_dots);
+    dotset_release(&transfer->push.interrupted_dots);
 }
 
 void push_stop(struct transfers *transfers, uint16_t partition)
 {
-    struct vnode *p = &transfers->vnodes->partitions[partition];
-    bool was_suspect = transfers->by_partition[partition]->push.was_suspect;
-    struct dotset missing;
+    struct transfer *transfer = transfers->by_partition[partition];
+    const struct transfer_kind *interrupted_kind = transfer->push.interrupted_kind;
+    struct dotset wanted_dots;
 
-    ASSERT(transfers->by_partition[partition]->progress.reason == TRANSFER_CORRUPT);
-    dotset_init(&missing);
-    dotset_copy(&missing, &transfers->by_partition[partition]->push.interrupted_goal);
-    transfer_free(transfers, transfers->by_partition[partition]);
-    vnode_mark_changed(p);
+    dotset_init(&wanted_dots);
+    dotset_copy(&wanted_dots, &transfer->push.interrupted_dots);
+    transfer_free(transfers, transfer);
+    vnode_mark_changed(&transfers->vnodes->partitions[partition]);
     transfers->env->stats.scrub_rebuilds_cancelled++;
-    if (missing.count > 0) {
-        transfer_begin(transfers, partition, was_suspect ? TRANSFER_SUSPECT : TRANSFER_TRUNCATED);
-        dotset_join(&transfers->by_partition[partition]->goal, &missing);
-        transfer_save(transfers, transfers->by_partition[partition]);
+    if (wanted_dots.count > 0) {
+        catch_up_resume(transfers, partition, interrupted_kind, &wanted_dots);
     } else {
-        transfer_delete_record(transfers, partition); /* That of an interrupted handoff. */
+        /* If the phase has interrupted a join or a drain, the record of that is still stored. */
+        transfer_delete_record(transfers, partition);
     }
-    dotset_release(&missing);
+    dotset_release(&wanted_dots);
 }
 
-/* Send a replica the logged writes that it lacks, as if it had pulled them. Return false if the
- * previous push did not change its dot set: then its copy is corrupt too, or the writes are
- * unreadable here. */
+/* Send a replica the logged writes that it lacks, as if it had pulled them. If the previous push
+ * has not changed the replica's dot set, another one would not either: its copy is corrupt too, or
+ * the writes are unreadable here. In that case, send nothing and return false. */
 static bool push_to_replica(struct transfers *transfers, struct transfer *transfer, int replica,
                             uint16_t member)
 {
@@ -91,7 +91,8 @@ static bool push_to_replica(struct transfers *transfers, struct transfer *transf
     return true;
 }
 
-/* Return the replica index of a source, or -1 if the push phase ignores the source. */
+/* Return the replica index of a source, or -1 if it is this node or has been removed from the
+ * cluster. */
 static int push_target(const struct env *env, uint16_t partition, uint16_t source)
 {
     int replica = source != env->options.self ? replica_index(env, partition, source) : -1;
@@ -105,7 +106,7 @@ static enum reach push_reach(const struct transfers *transfers, const struct tra
     const struct env *env = transfers->env;
     enum reach worst = REACH_LIVE;
     unsigned count;
-    const uint16_t *sources = sources_list(transfers, transfer, &count);
+    const uint16_t *sources = transfer->kind->sources(transfer, &count);
 
     for (unsigned i = 0; i < count; i++) {
         if (push_target(env, transfer->partition, sources[i]) < 0) {
@@ -131,16 +132,15 @@ static bool push_to_replicas(struct transfers *transfers, struct transfer *trans
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
     bool due = env->now.ns >= transfer->push.due_ns, done = true;
     unsigned count;
-    const uint16_t *sources = sources_list(transfers, transfer, &count);
+    const uint16_t *sources = transfer->kind->sources(transfer, &count);
 
-    ASSERT(transfer->progress.reason == TRANSFER_CORRUPT);
     for (unsigned i = 0; i < count; i++) {
         int replica = push_target(env, transfer->partition, sources[i]);
         if (replica < 0) {
             continue;
         }
         bool has = partition->report_valid[replica] &&
-                   dotset_covers(&partition->reports[replica], &transfer->goal);
+                   dotset_covers(&partition->reports[replica], &transfer->push.own_dots);
         bool pending = !has && (!due || !partition->report_valid[replica] ||
                                 push_to_replica(transfers, transfer, replica, sources[i]));
         done = done && !pending;
@@ -158,7 +158,6 @@ enum push_state push_advance(struct transfers *transfers, struct transfer *trans
     uint64_t now_ns = transfers->env->now.ns;
     enum reach reach = push_reach(transfers, transfer);
 
-    ASSERT(transfer->progress.sending_writes);
     if (reach == REACH_LIVE) {
         transfer->push.all_live_ns = now_ns;
         if (push_to_replicas(transfers, transfer) || MUTANT(rebuild_without_flush) ||

@@ -7,24 +7,21 @@
 #include "quorum/round/round.h"
 #include "quorum/transfer/handoff.h"
 #include "quorum/transfer/push.h"
+#include "quorum/transfer/sources.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/membership/feature_level.h"
 
-void rebuild_begin(struct transfers *transfers, uint16_t partition)
-{
-    ASSERT(!vnode_is_untrusted(transfers->vnodes, partition));
-    push_begin(transfers, partition);
-    /* The next report keeps other replicas from rebuilding. */
-    vnodes_notify_rebuild(transfers->vnodes);
-    rounds_on_rebuild(transfers->rounds, partition);
-}
+/* ---- The merge ---- */
 
-/* Compute the dots that all replicas have applied; catchup_end restores them after the rebuild.
- * Other corrupt replicas send no dot set. Without these dots, no replica would know after the last
- * rebuild which versions were replaced long ago, and a stale node could bring them back. */
+/* A corrupt source sends no dot set. If all replicas are corrupt, and are rebuilt in turn, none of
+ * them would know afterwards which versions were replaced long ago, and a stale node could bring
+ * those versions back. The vnode therefore keeps the dots that all replicas have applied.
+ *
+ * Set `common` to those dots. It stays empty if the report of a replica is missing. */
 static void common_dots(const struct transfers *transfers, uint16_t index, struct dotset *common)
 {
     const struct env *env = transfers->env;
@@ -48,8 +45,9 @@ static void common_dots(const struct transfers *transfers, uint16_t index, struc
     }
 }
 
-/* Return the keys that are lost once the unreadable records are discarded. A rebuild that restarts
- * passes on its own set. The caller owns the result. */
+/* Return the keys that will be lost once the unreadable records are discarded. If the rebuild is
+ * starting over, the result includes the keys that it has discarded before. The caller owns the
+ * result. */
 static struct lost_keys take_lost_keys(struct transfers *transfers, uint16_t partition)
 {
     struct lost_keys lost = {.is_complete = true};
@@ -57,8 +55,8 @@ static struct lost_keys take_lost_keys(struct transfers *transfers, uint16_t par
     const struct bytes *keys = quarantine_keys(transfers->quarantine, partition, &count);
 
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
-        lost = transfers->by_partition[partition]->lost;
-        transfers->by_partition[partition]->lost = (struct lost_keys){0};
+        lost = transfers->by_partition[partition]->rebuild.lost;
+        transfers->by_partition[partition]->rebuild.lost = (struct lost_keys){0};
     }
     if (health_may_lack_siblings(transfers->health, partition) || count == 0) {
         lost.is_complete = false; /* Unreadable records do not explain the damage. */
@@ -69,74 +67,197 @@ static struct lost_keys take_lost_keys(struct transfers *transfers, uint16_t par
     return lost;
 }
 
-bool rebuild_may_have_lost(const struct transfer *transfer, struct bytes key)
+/* Discard the dot set, the log and the unreadable records, and begin to merge. `before` is the push
+ * phase, or a merge that has met a further unreadable record and must start over. It is freed. */
+static void rebuild_discard(struct transfer *before)
 {
-    return !transfer->lost.is_complete || map_get(&transfer->lost.hashes, hash_xxh3(key)) != NULL;
-}
-
-/* Discard the dot set, the log and the unreadable records, and start or restart the transfer. */
-static void rebuild_discard(struct transfers *transfers, uint16_t partition)
-{
-    const struct transfer *transfer = transfers->by_partition[partition];
+    struct transfers *transfers = before->all;
+    uint16_t partition = before->partition;
     struct lost_keys lost = take_lost_keys(transfers, partition);
     struct dotset common;
 
     dotset_init(&common);
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
-        dotset_copy(&common, &transfer->goal); /* This is a restart. */
+        dotset_copy(&common, &before->rebuild.common_dots); /* The merge starts over. */
     } else if (!MUTANT(rebuild_drops_vector)) {
         common_dots(transfers, partition, &common);
     }
     health_on_rebuild(transfers->health, partition);
     /* One batch holds all of this, so no crash leaves a dot set without its records. */
     transfer_discard_vnode(transfers, partition);
-    transfer_begin(transfers, partition, TRANSFER_CORRUPT);
-    transfers->by_partition[partition]->lost = lost;
-    dotset_join(&transfers->by_partition[partition]->goal, &common);
-    transfer_save(transfers, transfers->by_partition[partition]);
+    struct transfer *transfer = transfer_begin(transfers, partition, &KIND_CORRUPTION);
+    transfer->rebuild.lost = lost;
+    dotset_join(&transfer->rebuild.common_dots, &common);
+    transfer_save(transfers, transfer);
     dotset_release(&common);
     vnodes_notify_rebuild(transfers->vnodes);
-    /* This comes last: a completed request starts the next one, which must see the transfer. */
+    /* This ends the requests in flight. It comes last, because the end of one request starts the
+     * next, which must already see the transfer. */
     rounds_on_discard(transfers->rounds, partition);
 }
 
-void rebuild_restart(struct transfers *transfers, uint16_t partition)
+static void release(struct transfer *transfer)
 {
-    ASSERT(vnode_is_untrusted(transfers->vnodes, partition));
-    if (vnode_transfer_reason(transfers->vnodes, partition) == TRANSFER_DATA_LOSS) {
-        bool is_accepted = transfers->by_partition[partition]->is_accepted;
-        transfer_reset_vnode(transfers, partition);
-        transfer_begin(transfers, partition, TRANSFER_DATA_LOSS);
-        transfers->by_partition[partition]->is_accepted = is_accepted;
-        transfers->by_partition[partition]->merges_all = is_accepted;
-        transfer_save(transfers, transfers->by_partition[partition]);
-        (void)store_discard_partition(transfers->store, partition);
-        return;
-    }
-    rebuild_discard(transfers, partition);
+    dotset_release(&transfer->rebuild.common_dots);
+    map_release(&transfer->rebuild.lost.hashes);
 }
+
+/* The common dots are followed by one u64 for each lost key, if the set of those is complete. A
+ * complete set is never empty, so a record without hashes means that any key may be lost. Release
+ * 2.1 would refuse a record with hashes. */
+static uint8_t save(const struct transfer *transfer, struct buf *out)
+{
+    const struct quorum_io *io = &transfer->all->env->options.io;
+    const struct lost_keys *lost = &transfer->rebuild.lost;
+
+    dotset_encode(&transfer->rebuild.common_dots, out);
+    if (!lost->is_complete || io->feature_level == NULL ||
+        io->feature_level(io->context) < FEATURE_LEVEL_2_2 || MUTANT(lost_keys_not_stored)) {
+        return 0;
+    }
+    MAP_FOR (i, &lost->hashes) {
+        buf_put_be64(out, lost->hashes.slots[i].key);
+    }
+    return 0;
+}
+
+static enum err recover(struct transfer *transfer, uint8_t flags, struct reader *in)
+{
+    struct lost_keys *lost = &transfer->rebuild.lost;
+    enum err err = transfer_read_dots(in, &transfer->rebuild.common_dots);
+
+    (void)flags;
+    if (err != OK) {
+        return err;
+    }
+    while (!in->failed && reader_left(in) > 0) {
+        (void)map_set(&lost->hashes, reader_be64(in), lost);
+    }
+    lost->is_complete = lost->hashes.count > 0;
+    return OK;
+}
+
+/* The push phase has sent the other replicas every readable write. Unlike after a data loss, the
+ * rebuild therefore does not wait for a replica that has been removed from the cluster. */
+static unsigned sources_needed(const struct transfer *transfer)
+{
+    return sources_to_meet_quorums(transfer,
+                                   placement_other_copies(transfer->all->env, transfer->partition));
+}
+
+static void describe_sender(const struct transfer *transfer, struct sender_role *role)
+{
+    (void)transfer;
+    role->resolves_orphans = role->is_last;
+}
+
+static bool may_have_lost(const struct lost_keys *lost, struct bytes key)
+{
+    return !lost->is_complete || map_get(&lost->hashes, hash_xxh3(key)) != NULL;
+}
+
+/* No source can read its record of `key`. The rebuild waits for an operator only if both of these
+ * hold:
+ *
+ *   - This vnode may have lost that record too. If it never had it, the rebuild of the source will
+ *     decide about the record.
+ *   - The other replicas form a quorum without this one. Otherwise a single record would make the
+ *     whole partition unavailable. */
+static bool waits_for_unreadable(const struct transfer *transfer, struct bytes key)
+{
+    const struct env *env = transfer->all->env;
+    const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
+
+    return (may_have_lost(&transfer->rebuild.lost, key) || MUTANT(rebuild_waits_for_any_record)) &&
+           placement_other_copies(env, transfer->partition) >= MAX(set->r, set->w);
+}
+
+static void on_end(struct transfer *transfer)
+{
+    struct transfers *transfers = transfer->all;
+    uint16_t partition = transfer->partition;
+
+    vnode_claim(&transfers->vnodes->partitions[partition], &transfer->rebuild.common_dots);
+    transfers->env->stats.scrub_rebuilds_completed++;
+    health_recheck(transfers->health);
+    vnodes_notify_rebuild(transfers->vnodes); /* Another replica may be waiting to rebuild. */
+    vnodes_notify_suspect(transfers->vnodes, partition); /* Scrub the rewritten records. */
+}
+
+const struct transfer_kind KIND_CORRUPTION = {
+    .reason = TRANSFER_CORRUPT,
+    .effects = {.counts_toward_quorum = false, .is_untrusted = true},
+    .release = release,
+    .save = save,
+    .recover = recover,
+    .sources = sources_authoritative,
+    .sources_needed = sources_needed,
+    .score = sources_score_copy,
+    .has_enough = sources_have_enough_copies,
+    .rules = {.rewrites_all = true, .takes_over = true, .accepts_unreadable_ranges = true},
+    .describe_sender = describe_sender,
+    .waits_for_unreadable = waits_for_unreadable,
+    .on_unreadable = rebuild_discard,
+    .on_new_replicas = transfer_restart,
+    .completes_join = handoff_is_in_joint_epoch,
+    .on_end = on_end,
+};
+
+/* ---- The push phase ---- */
 
 /* Cancel the push phase, and return the vnode to its previous state. */
 static void cancel_push(struct transfers *transfers, uint16_t partition)
 {
-    ASSERT(transfers->by_partition[partition]->progress.sending_writes);
     push_stop(transfers, partition);
     vnodes_notify_status(transfers->vnodes, partition);
     vnodes_notify_rebuild(transfers->vnodes); /* The other replicas may count this one again. */
     handoff_next(transfers, partition);
 }
 
-void rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
+static void push_step(struct transfer *transfer, struct transfers_in_flight *in_flight)
 {
-    switch (push_advance(transfers, transfer)) {
+    (void)in_flight;
+    switch (push_advance(transfer->all, transfer)) {
     case PUSH_CONTINUES:
         break;
     case PUSH_DONE:
-        rebuild_discard(transfers, transfer->partition);
+        rebuild_discard(transfer);
         break;
     case PUSH_IMPOSSIBLE:
-        /* The other replicas need this one, and nothing is discarded yet. */
-        cancel_push(transfers, transfer->partition);
+        /* The other replicas need this one for their quorums, and nothing is discarded yet. The
+         * scrub begins the rebuild again later. */
+        cancel_push(transfer->all, transfer->partition);
         break;
     }
+}
+
+/* The new replicas have not agreed to the rebuild, so the push phase stops. If it had interrupted a
+ * catch-up, that one resumes, and must adapt to the new replicas in turn. */
+static void push_on_new_replicas(struct transfer *transfer)
+{
+    struct transfers *transfers = transfer->all;
+    uint16_t partition = transfer->partition;
+
+    push_stop(transfers, partition);
+    transfer_on_new_replicas(transfers, partition);
+}
+
+/* The vnode still has its dot set in this phase, so other replicas may copy from it. `sources` are
+ * the members to which it sends its writes. */
+static const struct transfer_kind KIND_PUSH = {
+    .reason = TRANSFER_CORRUPT,
+    .effects = {.counts_toward_quorum = false, .is_untrusted = false},
+    .release = push_release,
+    .step = push_step,
+    .sources = sources_authoritative,
+    .on_new_replicas = push_on_new_replicas,
+};
+
+void rebuild_begin(struct transfers *transfers, uint16_t partition)
+{
+    ASSERT(!vnode_is_untrusted(transfers->vnodes, partition));
+    push_begin(transfers, partition, &KIND_PUSH);
+    /* The next report keeps other replicas from rebuilding. */
+    vnodes_notify_rebuild(transfers->vnodes);
+    rounds_on_rebuild(transfers->rounds, partition);
 }

@@ -1,37 +1,48 @@
 /* quorum/transfer/rebuild.h - rebuilds a corrupt vnode from the other replicas.
  *
- * model/partition_model.py is the specification.
- *
- *   ready ---> push phase ---> transfer (TRANSFER_CORRUPT) ---> ready
+ *   ready ---> push phase (KIND_PUSH) ---> merge (KIND_CORRUPTION) ---> ready
  *     ^            |
- *     +------------+ another replica is down or rebuilding
+ *     +------------+ another replica is down or is being rebuilt
  *
- * A corrupt vnode has dots in its dot set whose records are missing or wrong. A merge under that
- * dot set would treat the missing versions as replaced, so the dot set must be discarded. But the
- * vnode may hold writes that no other replica has, and only this vnode knows what they replaced.
+ * The dot set of a corrupt vnode lists writes whose records are missing or wrong. Suppose that n1
+ * has lost the version (n2,5) of `k`. If n2 sent it again, n1 would find the dot in its dot set,
+ * conclude that the version was replaced, and drop it. So n1 must discard its dot set before it
+ * merges. But n1 may also hold writes that no other replica has, and only its dot set and log know
+ * what those writes have replaced.
  *
- * The rebuild therefore begins with a push phase. The vnode counts toward no quorum and coordinates
- * nothing, while it sends the other replicas the logged writes that they lack. It then discards its
- * dot set and log, and merges as many whole copies as after a data loss. A dot that only this vnode
- * had does not return to its dot set, or the replicas would differ forever. No dot is issued twice,
- * because the counter is kept.
+ * The rebuild therefore begins with a push phase (push.h), in which the vnode sends the other
+ * replicas the logged writes that they lack. It then discards its dot set, its log and its
+ * unreadable records, and merges as many whole copies as after a data loss. In both phases it
+ * counts toward no quorum and coordinates nothing. model/partition_model.py is the specification.
  *
- * A write that only this vnode had, in an unreadable record, is lost. No other node acknowledged
- * it. */
+ * If only this vnode had a write, and the record is unreadable, the write is lost. No other node
+ * has acknowledged it. Its dot does not return to the dot set, or the replicas would differ
+ * forever. The dot is not issued again either, because the vnode keeps its counter. */
 #pragma once
 
 #include "base/bytes.h"
+#include "base/map.h"
+#include "quorum/record/dotset.h"
 
-struct transfer;
+struct transfer_kind;
 struct transfers;
+
+/* The keys whose records a corrupt vnode has lost. */
+struct lost_keys {
+    struct map hashes; /* Of the keys of the records that it has discarded. Values are unused. */
+    bool is_complete;  /* False if any other key may be lost too, as after a silent loss. */
+};
+
+/* The state of a rebuild after its push phase. Only rebuild.c uses it. */
+struct rebuild_state {
+    /* The dots that all replicas had when the vnode discarded its dot set. They return to the dot
+     * set when the rebuild ends, and are stored until then. */
+    struct dotset common_dots;
+    struct lost_keys lost; /* It is stored from feature level 2 on. */
+};
+
+extern const struct transfer_kind KIND_CORRUPTION;
 
 /* Begin to rebuild a vnode. The other replicas must have agreed not to rebuild theirs meanwhile
  * (scrub/compare.h). */
 void rebuild_begin(struct transfers *transfers, uint16_t partition);
-/* Advance the push phase of a rebuild. If the phase ends, `transfer` is freed. */
-void rebuild_push_step(struct transfers *transfers, struct transfer *transfer);
-/* Discard the unreadable records of a vnode that is being rebuilt, and restart its transfer. */
-void rebuild_restart(struct transfers *transfers, uint16_t partition);
-/* Return false if the corrupt vnode that `transfer` rebuilds is known to have lost no record of
- * `key`. */
-bool rebuild_may_have_lost(const struct transfer *transfer, struct bytes key);

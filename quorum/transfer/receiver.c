@@ -24,8 +24,9 @@
 enum {
     REQUEST_TIMEOUT_MS = 10000, /* Long, because a throttled sender responds late. */
     UNREADABLE_MS = 1000,       /* The delay of a retry after a local read error. */
-    /* The local range can hold far more than the chunk. Its scan reads up to this many times the
-     * keys of a chunk, and this many bytes; the rest of the chunk is requested again. */
+    /* The vnode can have far more keys in the range of a chunk than the sender. The local scan
+     * reads at most this many times the keys of a chunk, and this many bytes. If it stops early,
+     * the rest of the chunk is requested again. */
     OWN_KEYS_FACTOR = 4,
     OWN_BYTES_MAX = 4 * 1024 * 1024,
 };
@@ -83,22 +84,22 @@ struct receiver {
     uint16_t sender; /* Or QUORUM_MEMBER_NONE. */
     struct transfer_position position;
     struct chunk_request request;
-    bool retry;            /* The next request repeats an earlier one. */
+    bool retry;            /* For the metrics: the next request repeats an earlier one. */
     uint64_t requested_ns; /* When the latest request was sent. */
-    uint64_t
-        deleted_count; /* The records that `deletes_orphans` has removed, until it is logged. */
+    /* The records that `deletes_orphans` has removed, until their number is logged. */
+    uint64_t deleted_count;
 
     /* The result of the last comparison with the sender (digest.h). */
     uint32_t slot_end;  /* The keys before this slot must be copied; 0: there was no comparison. */
     uint64_t cost_left; /* Of the differing slots. */
 
-    /* For corrupt files. */
-    struct dotset sender_dots; /* Of the sender's first response. */
+    /* The following fields matter only if a store has a corrupt file. */
+    struct dotset sender_dots; /* The dot set in the sender's first response. */
     bool has_sender_dots;
-    bool has_gained_dots; /* From an earlier sender. */
-    bool sends_past_gaps; /* The sender does. */
-    bool has_gap;         /* A chunk of this copy had one. */
-    bool is_exact;        /* A scan has failed on either side: see struct digest_comparison. */
+    bool has_gained_dots;         /* The vnode has gained the dots of an earlier sender. */
+    bool sender_skips_unreadable; /* The sender can continue after an unreadable range. */
+    bool has_unreadable_range;    /* The sender could not read all keys before the cursor. */
+    bool is_exact; /* A scan has failed on either side: see struct digest_comparison. */
 
     struct chunk_merge merge;
     struct pending_request scan; /* The latest local scan, and the loads that follow it. */
@@ -136,7 +137,7 @@ static void rewind_position(struct receiver *receiver)
 {
     buf_clear(&receiver->position.cursor);
     receiver->position.vector.count = 0;
-    receiver->has_sender_dots = receiver->has_gap = false;
+    receiver->has_sender_dots = receiver->has_unreadable_range = false;
 }
 
 /* Return the receiver whose latest local scan has this id, or NULL. */
@@ -147,12 +148,14 @@ static struct receiver *find_by_scan(const struct env *env, uint64_t scan_id)
     return scan != NULL ? CONTAINER_OF(scan, struct receiver, scan) : NULL;
 }
 
-/* Merging a received chunk with the local keys of the same range.
+/* ---- Merging a chunk with the local keys of the same range ----
  *
  * One scan yields the local records of the whole range, so no key is read on its own. The results
- * go to the open batch in key order, without cache entries or dot log entries. Only a key that
- * clients are using takes the path of ordinary writes: a key that is cached, is being read, or was
- * written after the scan began. */
+ * go to the open batch in key order, without entries in the cache or the dot log.
+ *
+ * Clients may use the same keys meanwhile. If a key is cached, is being read, or was written after
+ * the scan began, the scan's record may be out of date. Such a key is merged through the cache,
+ * like an ordinary write, so that the transfer never overwrites a client's write. */
 
 /* While the node has clients, a chunk is merged over several event loop iterations. */
 enum { CHUNK_STEPS = 8, STEP_KEYS_MAX = 128 };
@@ -237,14 +240,15 @@ static struct message_key find_in_chunk(const struct message_chunk *chunk, struc
     return (struct message_key){.key = key};
 }
 
-/* Record that the open batch holds a merged key or a cursor. */
+/* Record that the open batch holds a merged key or a cursor, and make sure that it is synced. */
 static void record_save(struct receiver *receiver)
 {
     ASSERT(receiver->saved <= receiver->commit->sequence);
     if (receiver->saved != receiver->commit->sequence) {
         receiver->saved_before = receiver->saved;
         receiver->saved = receiver->commit->sequence;
-        group_commit_require_sync(receiver->commit); /* A later cursor vouches for this batch. */
+        /* A stored cursor claims that all keys before it are on the disk. */
+        group_commit_require_sync(receiver->commit);
     }
 }
 
@@ -255,7 +259,8 @@ bool receiver_has_unsynced_keys(const struct receiver *receiver)
     return receiver->commit->durable < (open ? receiver->saved_before : receiver->saved);
 }
 
-/* Return true if the chunk lists `key` as one that the sender cannot read. */
+/* Return true if the sender cannot read its record of `key`. It shows that by listing the key
+ * without versions, in a chunk without dots. */
 static bool lists_as_unreadable(const struct message_chunk *chunk, struct bytes key)
 {
     if (chunk->vector->vector.count > 0 || find_in_chunk(chunk, key).versions_count > 0) {
@@ -269,10 +274,16 @@ static bool lists_as_unreadable(const struct message_chunk *chunk, struct bytes 
     return false;
 }
 
-/* Handle a record that the sender cannot read. `object` is what all other sources have
- * supplied. If the record may be the last copy of a write, it counts as a gap, so that the owner
- * compares the dots. If all sources are corrupt, there are no dots, and any readable copy has to
- * suffice. It also suffices for a corrupt vnode, which has kept its own readable records. */
+/* Handle a record that the sender cannot read. `object` is what this vnode and all other sources
+ * have of the key.
+ *
+ * The unreadable record may be the last copy of a write: `object` may be empty, or older. If the
+ * transfer must not lose that write, the record is treated as an unreadable range. The sender then
+ * counts only once the other sources have supplied all of its dots (sources.c).
+ *
+ * In two cases, any readable version has to suffice. If all sources are corrupt, the vnode gains no
+ * dots that could be compared. And if the vnode is being rebuilt after corruption, it has kept its
+ * own readable records. */
 static void on_unreadable_at_source(struct receiver *receiver, struct sender_role role,
                                     struct bytes key, const struct object *object)
 {
@@ -280,24 +291,27 @@ static void on_unreadable_at_source(struct receiver *receiver, struct sender_rol
 
     if (receiver->hooks->waits_for_unreadable(receiver->context, key) &&
         (may_be_outdated || object_is_empty(object))) {
-        receiver->has_gap = true;
+        receiver->has_unreadable_range = true;
     } else if (role.is_last && object_is_empty(object)) {
         env_log(receiver->env, LOG_ERROR, "a record in slot %u is lost: no replica can read it",
                 key_slot(key));
     }
 }
 
-/* Keep local versions when the only old replica lacks them. That replica may have discarded an
- * unreadable record whose dots are still in its dot set. A deleted version would have left a
- * tombstone, because none is collected before this node has it. So a version that this node has
- * applied stays, unless something in the chunk replaces it. */
+/* Suppose that a partition moves away from its only replica, n1. This vnode has received a write of
+ * `k` during the move. n1 has had it too, but has discarded the record as unreadable, and the dot
+ * is still in its dot set. The chunk then seems to say that `k` was deleted.
+ *
+ * A real delete would have left a tombstone in the chunk, because no tombstone is collected before
+ * this vnode has it. So this function adds to `theirs` each version that this vnode has applied and
+ * that nothing in the chunk replaces. The merge then keeps that version. */
 static void keep_own_versions(const struct receiver *receiver, struct message_key *theirs,
                               const struct object *own)
 {
     const struct dotset *vector = &receiver->vnodes->partitions[receiver->partition].vector;
     uint32_t count = theirs->versions_count;
 
-    if (!receiver->rules.is_join ||
+    if (!receiver->rules.sender_is_old_replica ||
         receiver->env->replica_sets[receiver->partition].old.count != 1 ||
         MUTANT(handoff_drops_abandoned)) {
         return;
@@ -319,9 +333,13 @@ static void keep_own_versions(const struct receiver *receiver, struct message_ke
     theirs->versions_count = count;
 }
 
-/* Rule 6 of model/catch_up_model.py. A corrupt sender may be the only replica that knows what a
- * write has replaced, and is about to discard that knowledge. Its absences prove nothing by
- * themselves, so a sibling is dropped only if a quorum read would believe the sender too. */
+/* A corrupt sender may be the only replica that knows that the write B has replaced A, and its own
+ * rebuild will discard that knowledge. It sends its dots in `withheld`, which the vnode does not
+ * gain. A version that such a sender lacks may have been replaced, or merely lost.
+ *
+ * So this function drops a local sibling only if the sender has applied it, lacks it, and holds a
+ * version that can have replaced it. A quorum read believes a replica on the same terms. That is
+ * the rule for corrupt senders (rule 6 of model/catch_up_model.py). */
 static void drop_replaced_siblings(const struct receiver *receiver,
                                    const struct message_key *theirs, struct object *object)
 {
@@ -371,7 +389,8 @@ static bool store_range_tombstone(const struct receiver *receiver,
     if (held != NULL) {
         return held->sequence <= receiver->commit->durable;
     }
-    /* The merge deals with an unreadable record. */
+    /* Nothing needs to be stored if the vnode has applied the flush already. If the local record is
+     * unreadable, the merge of its key deals with that. */
     if (dotset_has(&vnode->vector, range->dot) || quarantine_has(receiver->quarantine, key)) {
         return true;
     }
@@ -392,9 +411,11 @@ static bool store_range_tombstone(const struct receiver *receiver,
 /* Store the range tombstones of a sender's `response` that the vnode lacks. Return true once they
  * are durable; until then, the caller must not merge the response and must call again.
  *
- * Rule 2 of model/catch_up_model.py. No key may be dropped on disk without the range tombstone that
- * has deleted it. A new or rebuilt vnode needs them too, because it may serve before it learns of a
- * flush that began meanwhile. */
+ * Suppose that the vnode has missed a flush. The merge will drop the flushed keys. Without the
+ * range tombstone, the vnode would then hold nothing that outranks the old versions at a third
+ * replica, and a read would bring them back. Range tombstones are therefore stored before any key
+ * is merged (rule 2 of model/catch_up_model.py). A new or rebuilt vnode needs them too, because it
+ * may serve before it learns of a flush that began meanwhile. */
 static bool store_range_tombstones(const struct receiver *receiver,
                                    const struct message_chunk *response)
 {
@@ -414,9 +435,9 @@ static bool store_range_tombstones(const struct receiver *receiver,
     return are_stored;
 }
 
-/* Return true if `object` has a version that neither this vnode nor the sender has applied. A
- * corrupt sender may not tell its dots. The object may then be the last readable copy of an
- * acknowledged write, so the result is false. */
+/* Return true if `object` has a version that neither this vnode nor the sender has applied. If a
+ * corrupt sender has sent no dots at all, nothing is known. The object may then be the last
+ * readable copy of an acknowledged write, so the result is false. */
 static bool has_orphan(const struct receiver *receiver, const struct object *object)
 {
     const struct dotset *own = &receiver->vnodes->partitions[receiver->partition].vector;
@@ -489,15 +510,16 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
     receiver->merge.at++;
 }
 
-/* Replace an unreadable record, on the only replica, with what the leaving members hold of it.
- * Writes that only this node had are lost. If no leaving member has the key, the record stays
- * quarantined. Return false if other leaving members must be read first. */
+/* This node is the only replica of the partition, and cannot read its record of `key`. Replace the
+ * record with what the leaving members hold of it; writes that only this node had are lost. If no
+ * leaving member has the key, the record stays in quarantine. Return false if other leaving members
+ * must be read first. */
 static bool restore_quarantined(struct receiver *receiver, struct bytes key)
 {
     const struct message_key theirs = find_in_chunk(receiver->merge.chunk, key);
     struct object none, object;
 
-    ASSERT(receiver->rules.is_drain);
+    ASSERT(receiver->rules.sender_is_leaving);
     ASSERT(!receiver->merge.applying);
     if (!quarantine_gather(receiver->quarantine, receiver->sender, &theirs,
                            &receiver->merge.chunk->vector->vector, &object)) {
@@ -519,7 +541,8 @@ static bool restore_quarantined(struct receiver *receiver, struct bytes key)
     return true;
 }
 
-/* Finish with a sender whose whole copy has been merged. */
+/* Finish with a sender whose whole copy has been merged: the vnode gains the dots that all chunks
+ * have had. */
 static void sender_done(struct receiver *receiver, bool is_corrupt)
 {
     struct vnode *partition = &receiver->vnodes->partitions[receiver->partition];
@@ -533,7 +556,9 @@ static void sender_done(struct receiver *receiver, bool is_corrupt)
                 receiver->partition, (unsigned long long)receiver->deleted_count);
         receiver->deleted_count = 0;
     }
-    /* After any chunk without dots, a later sender would take this one's writes for orphans. */
+    /* If one chunk came without dots, the vnode gains none from this sender. The rebuild of a stale
+     * store would then take this sender's writes for orphans while it merges the next one, and
+     * delete them. The copy is therefore treated as corrupt, so that it is merged again. */
     is_corrupt |= receiver->position.vector.count == 0 &&
                   receiver->hooks->sender_role(receiver->context).deletes_orphans;
     log_archive_note_unlogged(receiver->vnodes, receiver->partition, &receiver->position.vector);
@@ -549,18 +574,19 @@ static void sender_done(struct receiver *receiver, bool is_corrupt)
 }
 
 /* Finish with a sender that could not read its whole copy. */
-static void sender_done_with_gap(struct receiver *receiver)
+static void sender_done_in_part(struct receiver *receiver)
 {
     uint16_t sender = receiver->sender;
 
     receiver->is_exact = true;
     receiver->cost_left = 0;
     receiver_restart(receiver);
-    receiver->hooks->on_gap(receiver->context, sender, &receiver->sender_dots,
-                            receiver->sends_past_gaps);
+    receiver->hooks->on_partly_copied(receiver->context, sender, &receiver->sender_dots,
+                                      receiver->sender_skips_unreadable);
 }
 
-/* Log the writes that the last chunk names, among those whose dots sender_done is about to add. */
+/* A leaving member sends its recent log entries with the last chunk (hand_over_log in send.c). Add
+ * to the local dot log those whose dots the vnode is about to gain. */
 static void take_log(struct receiver *receiver, const struct message_chunk *chunk)
 {
     for (uint32_t i = 0; i < chunk->logged_count; i++) {
@@ -573,8 +599,9 @@ static void take_log(struct receiver *receiver, const struct message_chunk *chun
     }
 }
 
-/* Advance the cursor to `until`, or past the last key if that is empty. The keys in between are
- * merged with the state that `chunk` describes. Both arguments may be freed by the call. */
+/* Move the cursor to `until`, or finish with the sender if that is empty. The keys up to there must
+ * have been merged with `chunk`, or have been found equal by its digests. The call may free `chunk`
+ * and `until`. */
 static void advance(struct receiver *receiver, const struct message_chunk *chunk,
                     struct bytes until)
 {
@@ -589,20 +616,23 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
     }
     buf_clear(&receiver->position.cursor);
     buf_put_bytes(&receiver->position.cursor, until);
-    receiver->has_gap |= chunk->has_gap;
-    bool is_done = until.size == 0 && !receiver->needs_other_source && !receiver->has_gap;
-    if (is_done && receiver->rules.is_drain && !MUTANT(drain_omits_log)) {
+    receiver->has_unreadable_range |= chunk->has_gap;
+    bool is_done =
+        until.size == 0 && !receiver->needs_other_source && !receiver->has_unreadable_range;
+    if (is_done && receiver->rules.sender_is_leaving && !MUTANT(drain_omits_log)) {
         take_log(receiver, chunk);
     }
     release_chunk(receiver);
     transfer_schedule_by(receiver->schedule, 0);
     if (until.size == 0 && receiver->needs_other_source) {
         receiver->hooks->on_postponed(receiver->context);
-    } else if (until.size == 0 && receiver->has_gap) {
-        sender_done_with_gap(receiver);
+    } else if (until.size == 0 && receiver->has_unreadable_range) {
+        sender_done_in_part(receiver);
     } else if (is_done) {
         sender_done(receiver, is_corrupt);
-    } else if (!receiver->needs_other_source) { /* Otherwise a restart reads this range again. */
+    } else if (!receiver->needs_other_source) {
+        /* While a key waits for another leaving member, the position is not stored, so that a
+         * restart reads that key again. */
         receiver->hooks->on_advanced(receiver->context);
         record_save(receiver);
     }
@@ -617,7 +647,7 @@ static void skip_equal(struct receiver *receiver, const struct message_chunk *re
         .cursor = buf_bytes(&receiver->position.cursor),
         .copies_all = receiver->rules.rewrites_all,
         .is_exact = receiver->is_exact,
-        .is_drain = receiver->rules.is_drain,
+        .sender_is_leaving = receiver->rules.sender_is_leaving,
     };
     struct slot_difference difference =
         digest_compare(receiver->layer, &comparison, response->digests);
@@ -629,7 +659,8 @@ static void skip_equal(struct receiver *receiver, const struct message_chunk *re
         dotset_copy(&receiver->sender_dots, &response->vector->vector);
         receiver->has_sender_dots = true;
     }
-    receiver->sends_past_gaps = response->digests != NULL && response->digests->sends_past_gaps;
+    receiver->sender_skips_unreadable =
+        response->digests != NULL && response->digests->sends_past_gaps;
     receiver->hooks->on_compared(receiver->context, difference.cost);
     receiver->slot_end = difference.end;
     receiver->cost_left = difference.cost;
@@ -641,6 +672,7 @@ static void skip_equal(struct receiver *receiver, const struct message_chunk *re
     }
 }
 
+/* All keys of the chunk are merged. Report the progress, and move the cursor. */
 static void chunk_applied(struct receiver *receiver)
 {
     const struct chunk_merge *merge = &receiver->merge;
@@ -661,6 +693,7 @@ static void chunk_applied(struct receiver *receiver)
     advance(receiver, merge->chunk, merge->until);
 }
 
+/* Return true if the sender has left out a value of this key, because the vnode has its dot. */
 static bool omits_values(const struct message_key *key)
 {
     for (uint32_t i = 0; i < key->versions_count; i++) {
@@ -671,6 +704,9 @@ static bool omits_values(const struct message_key *key)
     return false;
 }
 
+/* The merge has waited for the local record of a key. If that record is unreadable, a vnode that is
+ * being rebuilt discards it and starts over, any other vnode waits for its rebuild, and the only
+ * replica restores it from the leaving members. */
 static void on_loaded(void *context, const struct load_waiter *waiter, struct bytes key,
                       enum err err)
 {
@@ -689,14 +725,14 @@ static void on_loaded(void *context, const struct load_waiter *waiter, struct by
             retry_later(receiver); /* The vnode must be rebuilt first. */
         }
         return;
-    } else if (err != OK && quarantine_has(receiver->quarantine, key) && receiver->rules.is_drain &&
-               !omits_values(&theirs)) {
+    } else if (err != OK && quarantine_has(receiver->quarantine, key) &&
+               receiver->rules.sender_is_leaving && !omits_values(&theirs)) {
         receiver->needs_other_source =
             !restore_quarantined(receiver, key) || receiver->needs_other_source;
         receiver->merge.at++;
     } else if (err != OK) {
-        /* Skipping the key would add dots to the dot set whose writes were not merged. By the next
-         * attempt the record is readable, or the scrub has quarantined it. */
+        /* If the key were skipped, the vnode would gain the dots of writes that it has not merged.
+         * By the next attempt the record is readable, or the scrub has put it in quarantine. */
         retry_later(receiver);
         return;
     }
@@ -749,11 +785,12 @@ static bool merge_cached(struct receiver *receiver)
     return true;
 }
 
-/* Continue a merge that has yielded or waited for a disk read.
+/* Merge the next keys of the current chunk.
  *
- * The merge pauses for disk reads, and yields regularly so that clients are served. Keys that were
- * written meanwhile are merged without yielding, or clients could add them faster than they are
- * merged. The cursor advances in the step that finds no key left. */
+ * The merge pauses for disk reads, and regularly returns to the event loop so that clients are
+ * served. The keys that clients have written meanwhile are merged last and without such breaks, or
+ * clients could add them faster than they are merged. The cursor moves in the step that finds no
+ * key left. */
 static void continue_merge(struct receiver *receiver)
 {
     struct chunk_merge *merge = &receiver->merge;
@@ -827,7 +864,7 @@ static void merge_with_scan(struct receiver *receiver, const struct quorum_scann
     continue_merge(receiver);
 }
 
-/* -- Requests. */
+/* ---- Requests ---- */
 
 /* Return true if the last comparison has found differing keys after `cursor`. */
 static bool wants_keys(const struct receiver *receiver, struct bytes cursor)
@@ -872,11 +909,13 @@ static void send_request(struct receiver *receiver, struct bytes after)
         env->stats.transfer_batches_retried += receiver->retry;
         receiver->retry = true;
         message.chunk_request.slot_end = receiver->slot_end;
-        message.chunk_request.accepts_gaps = receiver->rules.accepts_gaps;
-        /* The only replica wants all values, in case it cannot read its own. */
+        message.chunk_request.accepts_gaps = receiver->rules.accepts_unreadable_ranges;
+        /* The sender omits the values whose dots are in `vector`. The only replica sends none,
+         * because it may be unable to read its own values. */
         message.chunk_request.vector = placement_has_other_copy(env, partition) ? &vector : NULL;
-    } else if (receiver->rules.is_drain) {
-        message.chunk_request.vector = &vector; /* It selects the log entries of the response. */
+    } else if (receiver->rules.sender_is_leaving) {
+        /* The leaving member sends the log entries whose dots this set lacks. */
+        message.chunk_request.vector = &vector;
     }
     send_message(env, receiver->sender, &message);
 }
@@ -897,7 +936,7 @@ static void prefetch(struct receiver *receiver)
     }
 }
 
-/* -- Local scans. */
+/* ---- Local scans ---- */
 
 static void on_scan(void *context, uint64_t id, enum err err, const struct quorum_scanned *entries,
                     size_t count, bool more)
@@ -914,7 +953,8 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
                 "transfer of partition %u cannot read the local records, and will retry: %s",
                 receiver->partition, err_text(err));
         vnodes_notify_suspect(receiver->vnodes, receiver->partition);
-        if (err == ERR_CORRUPT) { /* Another comparison may avoid the corrupt file. */
+        if (err == ERR_CORRUPT) {
+            /* Compare again. If the unreadable slots are equal, they need not be read. */
             receiver->is_exact = true;
             receiver->slot_end = 0;
         }
@@ -952,7 +992,7 @@ static void scan_own(struct receiver *receiver)
     range_scan(env, (struct scan_waiter){on_scan, env, receiver->scan.id}, range);
 }
 
-/* -- Steps. */
+/* ---- Steps ---- */
 
 /* Return true if the chunk omits only the payloads of values whose dots the vnode has applied. */
 static bool holds_omitted_values(const struct vnode *vnode, const struct message_chunk *chunk)
@@ -982,7 +1022,8 @@ static void begin_merge(struct receiver *receiver)
     };
     receiver->request.response = NULL;
     receiver->retry = false;
-    /* The dot set only grows during a transfer, so the result holds for the whole merge. */
+    /* The sender has omitted the values that the vnode had at the time of the request. The dot set
+     * only grows during a transfer, so one check holds for the whole merge. */
     if (!holds_omitted_values(&receiver->vnodes->partitions[receiver->partition], chunk)) {
         retry_later(receiver);
         return;
@@ -998,7 +1039,8 @@ static void take_response(struct receiver *receiver)
 
     ASSERT(request->response != NULL);
     if (!bytes_equal(buf_bytes(&request->after), buf_bytes(&receiver->position.cursor))) {
-        release_request(receiver); /* Only a part of the previous chunk was merged. */
+        /* This chunk was requested ahead, but only a part of the previous one was merged. */
+        release_request(receiver);
         receiver->retry = false;
         transfer_schedule_by(receiver->schedule, 0);
     } else if (!store_range_tombstones(receiver, request->response)) {
@@ -1039,7 +1081,7 @@ void receiver_request(struct receiver *receiver)
     send_request(receiver, buf_bytes(&receiver->position.cursor));
 }
 
-/* -- Receiving a chunk. */
+/* ---- Receiving a chunk ---- */
 
 /* Return true if a chunk's keys are sorted, and it covers a range of the partition that begins
  * where the request does. */
@@ -1115,16 +1157,19 @@ static void on_response(struct pending_request *pending, uint16_t from,
     if (receiver->merge.chunk != NULL) {
         return;
     }
+    /* A sender of version 2.1 refuses at an unreadable range, instead of continuing after it. */
     bool is_unreadable = message->refusal.reason == REFUSE_UNREADABLE;
-    receiver->is_exact |= is_unreadable && !receiver->rules.accepts_gaps;
-    if (is_unreadable && receiver->rules.accepts_gaps && receiver->has_sender_dots &&
-        !receiver->sends_past_gaps) {
-        sender_done_with_gap(receiver);
+    receiver->is_exact |= is_unreadable && !receiver->rules.accepts_unreadable_ranges;
+    if (is_unreadable && receiver->rules.accepts_unreadable_ranges && receiver->has_sender_dots &&
+        !receiver->sender_skips_unreadable) {
+        sender_done_in_part(receiver);
     } else {
         receiver->hooks->on_refused(receiver->context, message->refusal.reason);
     }
 }
 
+/* The request waits for a slow link or for a commit, which has made progress. Its timeout therefore
+ * starts again. */
 static void on_transit(struct pending_request *pending, enum transit_cause cause)
 {
     struct receiver *receiver = CONTAINER_OF(pending, struct receiver, request.pending);
@@ -1140,7 +1185,7 @@ static const struct pending_kind CHUNK_REQUEST = {
     .on_transit = on_transit,
 };
 
-/* -- The owner's view. */
+/* ---- The owner's view ---- */
 
 struct receiver *receiver_new(const struct receiver_options *options)
 {
@@ -1192,8 +1237,8 @@ void receiver_recover(struct receiver *receiver, uint16_t sender, struct bytes c
     receiver->sender = sender;
     buf_put_bytes(&receiver->position.cursor, cursor);
     dotset_copy(&receiver->position.vector, vector);
-    receiver->retry =
-        cursor.size > 0; /* The next chunk may have been requested before the restart. */
+    /* The next chunk may have been requested before the restart. */
+    receiver->retry = cursor.size > 0;
 }
 
 void receiver_set_sender(struct receiver *receiver, uint16_t sender)
@@ -1230,9 +1275,9 @@ const struct transfer_position *receiver_position(const struct receiver *receive
     return &receiver->position;
 }
 
-bool receiver_has_gap(const struct receiver *receiver)
+bool receiver_has_unreadable_range(const struct receiver *receiver)
 {
-    return receiver->has_gap;
+    return receiver->has_unreadable_range;
 }
 
 uint16_t receiver_sender(const struct receiver *receiver)

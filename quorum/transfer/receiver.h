@@ -1,20 +1,34 @@
 /* quorum/transfer/receiver.h - copies a partition from one sender, and merges it into the vnode.
  *
- *   compare digests -> advance the cursor past the equal slots -> copy the differing ones -> repeat
+ * The receiver moves a *cursor* through the keys of the partition. It alternates between two
+ * activities:
  *
- *   copy: request the keys after the cursor -> receive a chunk, and request the next one
- *         -> scan the local keys of its range -> merge the keys of both -> advance the cursor
+ *   compare: request the sender's digests -> move the cursor past the slots that are equal
  *
- * Each chunk is merged under its own dot set (model/partition_model.py). Every key of the range is
- * merged, including local keys that the sender does not list. At the end the vnode gains the
- * intersection of all chunks' dot sets. Until then those dots count as known only for keys up to
- * the cursor (vnode_transfer_covers). A copy comes from one sender, because only that one has
- * pinned the residual dots which belong to the first dot set (vnode_pin_residual). The cursor is
- * written with the last batch of a chunk, once the earlier batches are durable. A crash of either
- * side therefore repeats only the chunks that were in flight.
+ *   copy:    request the keys after the cursor -> receive a chunk, and request the next one
+ *            -> scan the local keys of its range -> merge the keys of both -> move the cursor
  *
- * The owner (transfer.h) knows why the partition is needed. It chooses the senders, decides when a
- * request may be sent, stores the position, and ends the transfer. */
+ * A chunk lists all keys that the sender has in a range, and carries the sender's dot set. Every
+ * key of the range is merged, including local keys that the chunk does not list. For example, the
+ * vnode holds `x` with the dot (n1,7), and the chunk lacks `x`. If the chunk's dot set has (n1,7),
+ * the sender has seen that version and deleted it, so the vnode deletes it too. Otherwise the
+ * sender has missed the write, and the vnode keeps it (model/partition_model.py).
+ *
+ * The sender accepts writes meanwhile, so a later chunk has more dots. The vnode may claim a dot
+ * only if it has merged that write whatever its key is. After the last chunk, it therefore gains
+ * the dots that all chunks have had. Until then, those dots count as applied only for the keys up
+ * to the cursor (vnode_transfer_covers).
+ *
+ * The vnode thus gets the dot set of the first chunk, but records from later times. A dot that is
+ * residual in a record at first can move to the sender's dot set meanwhile, and would then be in
+ * neither. The sender therefore *pins* such dots in their records (vnode_pin_residual). Another
+ * sender has no such pins, so a change of the sender begins again at the first key.
+ *
+ * The cursor is stored with the last batch of a chunk, once the earlier batches are durable. A
+ * crash of either side therefore repeats only the chunks that were in flight.
+ *
+ * The receiver does not know why the partition is needed. Its owner (transfers.c) chooses the
+ * senders, decides when a request may be sent, stores the position, and ends the transfer. */
 #pragma once
 
 #include "quorum/record/message.h"
@@ -28,20 +42,31 @@ struct vnode_layer;
 
 /* How the keys are merged. The rules are fixed for the life of a receiver. */
 struct receiver_rules {
-    bool rewrites_all; /* No local record is trusted, so none is skipped or left as it is. */
-    bool takes_over; /* The vnode needs the sender's transactions: rule 12 of model/txn_model.py. */
-    bool accepts_gaps; /* A sender with a corrupt file should send what it can read. */
-    bool is_join;      /* The vnode is a new replica, and the sender an old one. */
-    bool is_drain;     /* The sender is a leaving member. */
+    /* No local record is trusted, so every slot is copied and every record is written again. */
+    bool rewrites_all;
+    /* The vnode will vote in place of a replica whose state it lacks. It asks the sender for the
+     * commits and receipts of the partition's transactions. That is the hand-over of transactions
+     * (rule 12 of model/txn_model.py). */
+    bool takes_over;
+    /* A sender with a corrupt file should send what it can read, instead of refusing. */
+    bool accepts_unreadable_ranges;
+    bool sender_is_old_replica; /* The partition moves from the sender to this vnode. */
+    bool sender_is_leaving;     /* The sender is a former replica, and will delete its copy. */
 };
 
-/* What the current sender means to the transfer. It can change at any time. */
+/* What the current sender means to the transfer. It can change at any time. An *orphan* is a stored
+ * version whose dot is in no dot set. */
 struct sender_role {
-    bool is_last;            /* No further copy can supply a record that this one lacks. */
-    bool follows_all;        /* Each other copy that is needed has been read at least once. */
-    bool resolves_orphans;   /* Its dot set decides about the orphans of the merged keys. */
-    bool deletes_orphans;    /* If `is_last`, a record with an orphan is deleted instead. */
-    bool may_have_lost_data; /* It is asked for what it has left, even while it is being rebuilt. */
+    bool is_last;     /* No further copy can supply a record that this one lacks. */
+    bool follows_all; /* Each other copy that is needed has been read at least once. */
+    /* A version that this node wrote before it lost data, and whose dot this sender lacks too,
+     * would stay an orphan. The vnode adds its dot to its own dot set and log, so that it spreads.
+     */
+    bool resolves_orphans;
+    /* The store is stale (data_loss.h). If `is_last`, a record with an orphan is deleted. */
+    bool deletes_orphans;
+    /* The sender is asked for what it has left, even while it is being rebuilt itself. */
+    bool may_have_lost_data;
 };
 
 /* The calls to the owner. Only on_unreadable may free the receiver. */
@@ -51,23 +76,27 @@ struct receiver_hooks {
     bool (*waits_for_unreadable)(void *context, struct bytes key);
     /* Return true if the next chunk may be requested while the current one is merged. */
     bool (*may_request)(void *context);
-    /* A comparison has found slots of this cost (vnode/summary.h) to differ. The receiver still has
-     * the result of the previous one. */
+    /* A comparison has found slots to differ. Their `cost` is about the number of bytes to copy
+     * (vnode/summary.h). During the call, the receiver still has the result of the previous
+     * comparison. */
     void (*on_compared)(void *context, uint64_t cost);
     /* A chunk of this cost has been merged. */
     void (*on_merged)(void *context, uint64_t cost);
     /* The position has advanced. The owner must write it to the open batch. */
     void (*on_advanced)(void *context);
-    /* The whole copy of `sender` is merged, and the receiver is at the start, without a sender. The
-     * owner must write that to the open batch. `is_corrupt` means that the sender has withheld its
-     * dot set. */
+    /* The whole copy of `sender` is merged, and the receiver is back at the first key, without a
+     * sender. The owner must write that to the open batch. `is_corrupt` means that the sender has
+     * found its own copy damaged, so that the vnode has gained none of its dots. */
     void (*on_copied)(void *context, uint16_t sender, bool is_corrupt);
-    /* Like on_copied, but the sender could not read all records, and the vnode has gained no dots.
+    /* Like on_copied, but the sender had an unreadable range, and the vnode has gained no dots.
      * `dots` is borrowed, and is what the sender had applied when this process began to copy from
-     * it. Without `has_readable`, the sender runs version 2.1, and has stopped at the first gap. */
-    void (*on_gap)(void *context, uint16_t sender, const struct dotset *dots, bool has_readable);
-    /* A drain has reached the end, but a key needs another leaving member first. The owner must
-     * change the sender, and return to this one later. */
+     * it. `has_readable` is false if the sender runs version 2.1, which stops at the first such
+     * range. */
+    void (*on_partly_copied)(void *context, uint16_t sender, const struct dotset *dots,
+                             bool has_readable);
+    /* The copy of a leaving member has been read to its end, but an unreadable local record can be
+     * restored only after another leaving member has been read too. The owner must change the
+     * sender, and return to this one later. */
     void (*on_postponed)(void *context);
     /* The sender has refused the request. The receiver is idle. */
     void (*on_refused)(void *context, enum refuse_reason reason);
@@ -107,8 +136,8 @@ void receiver_restart(struct receiver *receiver);
  * or to wait for. The owner may then change the sender, call receiver_request, or free the
  * receiver. */
 bool receiver_step(struct receiver *receiver);
-/* Ask the sender for keys if receiver_wants_keys, which the throttle must permit, and otherwise for
- * digests. The receiver must be idle and have a sender. */
+/* Send the next request. It asks for keys if receiver_wants_keys, and the throttle must then permit
+ * it. Otherwise it asks for digests. The receiver must be idle and have a sender. */
 void receiver_request(struct receiver *receiver);
 /* Note that a record of the partition changes. If the current chunk covers the key, it is merged
  * again. */
@@ -118,9 +147,9 @@ void receiver_on_member_lost(struct receiver *receiver, uint16_t member);
 
 /* Return the position, which keeps its address and stays current until the receiver is freed. */
 const struct transfer_position *receiver_position(const struct receiver *receiver);
-/* Return true if the current copy has had a gap. Its position must then not be stored, because a
- * restart would not know of the gap. */
-bool receiver_has_gap(const struct receiver *receiver);
+/* Return true if the sender could not read a range before the cursor. The position must then not be
+ * stored, because a restart would not know that keys are missing. */
+bool receiver_has_unreadable_range(const struct receiver *receiver);
 /* Return the sender, or QUORUM_MEMBER_NONE. */
 uint16_t receiver_sender(const struct receiver *receiver);
 /* Return the monotonic time from which the latest request's timeout runs, or 0 if there was none.

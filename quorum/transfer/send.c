@@ -1,13 +1,19 @@
 /* quorum/transfer/send.c - the sending side of partition transfers.
  *
- * One request causes one chunk, and usually one scan. The chunk's dot set must not be newer than
- * what the scan sees, or it would declare unseen versions replaced (chunk_live_vector in
- * model/partition_model.py). So the dot set is copied before the scan starts.
- * An older dot set is safe: a version outside it is merged as one of unknown ancestry.
+ * Each request becomes a *job*. A job for keys copies the vnode's dot set, scans the next keys,
+ * checks them against the slot checksums, waits until all that it has read is durable, and sends
+ * one chunk.
+ *
+ * The receiver deletes a version if the chunk's dot set has its dot and the chunk does not list it.
+ * Suppose that `k` is written just after the scan has passed it. A dot set from the end of the scan
+ * would make the receiver delete that write (chunk_live_vector in model/partition_model.py). The
+ * dot set is therefore copied before the scan starts. An older dot set is safe, because the
+ * receiver keeps every version that lies outside it. For the same reason, a chunk with an empty dot
+ * set deletes nothing, which is how a damaged sender can still send what it has.
  *
  * A token bucket enforces transfer-bytes-per-second, and the throttle (env/throttle.h) paces the
- * chunks while the node has clients. A request for digests (digest.h) needs no scan and
- * waits for neither. */
+ * chunks while the node has clients. A request for digests (digest.h) needs no scan and waits for
+ * neither. */
 #include "quorum/transfer/send.h"
 
 #include "base/mutant.h"
@@ -20,7 +26,6 @@
 #include "quorum/replica/missed_writes.h"
 #include "quorum/transfer/cursor.h"
 #include "quorum/transfer/digest.h"
-#include "quorum/transfer/handoff.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/group_commit.h"
@@ -48,12 +53,13 @@ struct send_job {
     bool hands_over;          /* The response has the commits and receipts of the partition. */
     bool awaits_locks;        /* It waits for the locks that the partition had at the request. */
     bool rebuilding;          /* The requester has discarded its own dot set. */
-    bool accepts_gaps;        /* The requester wants what is readable even if a file is corrupt. */
-    bool vnode_was_reset;     /* The local dot set was discarded after the request arrived. */
-    bool suspended;           /* The requester cannot be sent anything at the moment. */
-    bool awaits_durable;      /* The chunk is built, and waits until its contents are durable. */
-    uint64_t scan_id;         /* 0: the scan has not started. */
-    uint64_t sequence;        /* The batch that was open when the scan began. */
+    /* The requester wants what is readable even if a file is corrupt. */
+    bool accepts_unreadable_ranges;
+    bool vnode_was_reset; /* The local dot set was discarded after the request arrived. */
+    bool suspended;       /* The requester cannot be sent anything at the moment. */
+    bool awaits_durable;  /* The chunk is built, and waits until its contents are durable. */
+    uint64_t scan_id;     /* 0: the scan has not started. */
+    uint64_t sequence;    /* The batch that was open when the scan began. */
     uint64_t scan_began_ns;
 };
 
@@ -83,17 +89,20 @@ static size_t transfer_chunk_end(const struct transfers *transfers,
     return slot_start > 0 ? slot_start : end;
 }
 
-/* Checking the chunks against the slot checksums.
+/* ---- Checking the chunks against the slot checksums ----
  *
- * A chunk declares every key that it omits deleted. If a disk silently lost a record, a transfer
- * would spread that loss to the receiver. A delete updates the slot's checksum in memory, but a
- * silent loss does not. So the sender recounts the slots that it reads (vnode/summary.h), and
- * refuses to send on a mismatch. A vnode that is known or suspected to be corrupt refuses too.
+ * The receiver takes a key that a chunk omits for deleted. If the sender's disk has silently lost a
+ * record, a transfer would thus spread the loss. A delete updates the slot's checksum in memory,
+ * but a silent loss does not. So the sender *recounts* the slots that it reads: it computes their
+ * checksums from the records (vnode/summary.h), and refuses to send on a mismatch. A vnode that is
+ * known or suspected to be corrupt refuses too.
  *
- * If a slot needs several chunks, a mismatch at its end comes too late for a receiver that has
- * already dropped its own copy of the record. The sender therefore reads such a slot to its end
- * before it sends any of it. A new or wiped receiver is no exception: it holds the writes that it
- * has received meanwhile, and accepts a version that it has dropped from no other source. */
+ * Suppose that a slot needs three chunks, and the lost record belongs in the first. The mismatch
+ * would show only with the third, when the receiver has already dropped its own copy of the record.
+ * The sender therefore *reads ahead*: it checks such a slot to its end before it sends any of it.
+ *
+ * A new or wiped receiver needs the same care. It holds the writes that it has received since the
+ * transfer began, and once it has dropped a version, it accepts it from no other source. */
 
 /* The check of what one member is sent of one partition. It lasts from one request for digests to
  * the next, or to the last chunk. */
@@ -102,7 +111,8 @@ struct send_check {
     uint32_t slot;      /* A request that goes back before this slot begins a new recount. */
     uint32_t ahead_end; /* Nothing is sent until the slots before this one are checked. */
     bool has_mismatch;
-    bool has_gap; /* A scan has met a corrupt file. The remaining chunks have no dots. */
+    /* A scan has met a corrupt file. The remaining chunks have no dots. */
+    bool has_unreadable_range;
 };
 
 static uint64_t check_id(uint16_t member, uint16_t partition)
@@ -155,7 +165,8 @@ static void check_begin_scan(const struct transfers *transfers, const struct sen
     recount_begin_scan(&check->recount);
 }
 
-/* Return true if a job's scan is only for the check. An empty dot set declares nothing deleted. */
+/* Return true if a job's next scan only reads ahead for the check. A chunk with an empty dot set
+ * deletes nothing at the receiver, and needs no check. */
 static bool reads_ahead(const struct send_job *job)
 {
     const struct send_check *check = job->check;
@@ -164,8 +175,8 @@ static bool reads_ahead(const struct send_job *job)
            job->vector.count > 0;
 }
 
-/* Count the first `count` entries of a scan. They are all keys before `slot_end`, unless the last
- * one is in that slot. */
+/* Add the first `count` entries of a scan to the recount, and compare the slots before `slot_end`,
+ * which are now complete, with their checksums. The last entries may already lie in `slot_end`. */
 static void check_entries(const struct transfers *transfers, struct send_check *check,
                           const struct quorum_scanned *entries, size_t count, uint32_t slot_end)
 {
@@ -223,7 +234,7 @@ static bool check_scan(const struct transfers *transfers, const struct send_job 
     return true;
 }
 
-/* Serving requests. */
+/* ---- Serving requests ---- */
 
 enum {
     /* The interval between warnings about a partition without another copy. */
@@ -327,8 +338,13 @@ static void on_unlocked(void *context, const struct lock_waiter *waiter)
     transfer_send_step(transfers);
 }
 
-/* Rule 12 of model/txn_model.py. No later attempt gets a yes here unless it knows of the requester,
- * because this node has the requester's epoch of the partition and its store epoch. */
+/* The requester will vote on transactions in this partition, and must know of all that have
+ * committed without it. The response therefore waits until the locks that exist now are released,
+ * and then carries the commits and receipts. That is the hand-over of transactions (rule 12 of
+ * model/txn_model.py).
+ *
+ * Later locks need no wait. This node knows the requester's epoch of the partition and its store
+ * epoch by now, so it votes only for attempts that take the requester into account. */
 static void prepare_hand_over(struct transfers *transfers, struct send_job *job)
 {
     const struct lock_filter filter = {.partition = job->partition, .modes = LOCKS_ALL};
@@ -348,10 +364,6 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
     struct env *env = transfers->env;
     uint16_t partition = request->partition;
 
-    if (request->chunk_request.drained) {
-        handoff_on_confirmation(transfers, from, partition);
-        return;
-    }
     bool holds = replica_index(env, partition, env->options.self) >= 0 ||
                  transfers->vnodes->handoffs[partition].keeps;
     int replica = replica_index(env, partition, from);
@@ -359,10 +371,11 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
         refuse(transfers, from, partition, request->request, REFUSE_NOT_REPLICA);
         return;
     }
-    /* After a data loss the dot set starts empty, so the chunks declare no version replaced that
-     * was only lost. */
-    bool sends_remains = request->chunk_request.recovering &&
-                         vnode_transfer_reason(transfers->vnodes, partition) == TRANSFER_DATA_LOSS;
+    /* A vnode that is being rebuilt normally refuses. If the requester asks for what is left after
+     * a data loss, it can answer safely: its dot set has started empty, so its chunks do not make a
+     * lost version look deleted. */
+    bool sends_remains =
+        request->chunk_request.recovering && vnode_has_lost_data(transfers->vnodes, partition);
     bool refuses = vnode_is_untrusted(transfers->vnodes, partition) && !sends_remains;
     transfer_note_waiting(transfers, partition, (unsigned)replica, refuses);
     if (refuses) {
@@ -377,7 +390,8 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
     if (!range_is_valid(transfers, partition, &request->chunk_request)) {
         return; /* No correct member sends this. */
     }
-    /* The epoch is durable before the first chunk, which waits for all earlier writes. */
+    /* The requester may have lost data, and its new store epoch must be durable here before it gets
+     * any (store_epoch.h). The response waits for all earlier writes, and so for this one. */
     store_epoch_raise(transfers->epochs, from, request->chunk_request.store_epoch);
     if (transfers->sender.jobs_count == transfers->sender.jobs_capacity) {
         transfers->sender.jobs_capacity = MAX((size_t)8, transfers->sender.jobs_capacity * 2);
@@ -393,7 +407,7 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                              .slot_end = request->chunk_request.slot_end,
                              .units_max = units_max != 0 ? units_max : UINT32_MAX,
                              .rebuilding = request->chunk_request.rebuilding,
-                             .accepts_gaps = request->chunk_request.accepts_gaps,
+                             .accepts_unreadable_ranges = request->chunk_request.accepts_gaps,
                              .suspended = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
     if (request->chunk_request.vector != NULL) {
@@ -411,7 +425,8 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
     transfer_send_step(transfers);
 }
 
-/* Pin the residual dots if the job's response, which has the current dot set, begins a copy. */
+/* If the job's response begins a copy, keep the dots that are residual now in their records.
+ * receiver.h explains why. */
 static void pin_residual(const struct transfers *transfers, const struct send_job *job)
 {
     struct vnode *vnode = &transfers->vnodes->partitions[job->partition];
@@ -421,21 +436,21 @@ static void pin_residual(const struct transfers *transfers, const struct send_jo
         return;
     }
     vnode_pin_residual(vnode);
-    /* The last report of a replica that is being rebuilt can be from before it discarded its dot
-     * set, and would release the pins. */
+    /* The pins are released when all replicas have reported the dots. The last report of a replica
+     * that is being rebuilt can be from before it discarded its dot set, so it must not count. */
     if (job->rebuilding && replica >= 0 && vnode->pinned.count > 0) {
         vnode_discard_report(vnode, (unsigned)replica);
     }
 }
 
-/* Fix the state that a job's scan will at least see. */
+/* Copy the dot set for a job's chunk, before its scan starts. */
 static void job_prepare(const struct transfers *transfers, struct send_job *job)
 {
     dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
     pin_residual(transfers, job);
     if (job->check != NULL) {
         check_begin_scan(transfers, job);
-        if (job->check->has_gap) {
+        if (job->check->has_unreadable_range) {
             job->vector.count = 0;
         }
     }
@@ -468,9 +483,9 @@ uint64_t transfer_send_at_ns(const struct transfers *transfers)
     return UINT64_MAX;
 }
 
-/* Return true if a corrupt range may be sent with an empty dot set: the requester is rebuilding,
- * and all unreadable records are quarantined. Otherwise two corrupt replicas would wait for each
- * other forever. */
+/* If two corrupt replicas refused each other, neither could ever be rebuilt. Return true if this
+ * damaged vnode may send the entries with an empty dot set instead. The requester must be in a
+ * rebuild, and each unreadable record must already be in quarantine. */
 static bool may_send_without_dots(struct transfers *transfers, const struct send_job *job,
                                   const struct quorum_scanned *entries, size_t count)
 {
@@ -488,7 +503,8 @@ static bool may_send_without_dots(struct transfers *transfers, const struct send
     return true;
 }
 
-/* Return true unless a readable record may lack a version that was silently lost. */
+/* Return true if the only known damage consists of unreadable records. The readable ones then lack
+ * no version, and the receiver may learn from them what was replaced. */
 static bool records_are_current(const struct transfers *transfers, const struct send_job *job)
 {
     return !job->check->has_mismatch &&
@@ -514,8 +530,8 @@ static size_t omit_held_values(const struct send_job *job, struct object *object
 }
 
 /* Decode scanned records into the chunk's keys, and return their size in bytes. Return 0 if a
- * record is unreadable, because omitting it would declare it deleted. A chunk with an empty dot set
- * declares nothing, and lists such a key without versions. */
+ * record is unreadable, because the receiver would take a missing key for deleted. A chunk with an
+ * empty dot set deletes nothing, so it lists such a key without versions instead. */
 static size_t chunk_keys(struct transfers *transfers, const struct send_job *job,
                          const struct quorum_scanned *entries, size_t count, struct message *chunk)
 {
@@ -602,7 +618,8 @@ static void job_send_when_durable(struct transfers *transfers, struct send_job *
         .on_durable = transfer_send_on_durable, .context = transfers, .member = job->member};
 
     ASSERT(!job->awaits_durable);
-    vnode_save_pins(transfers->vnodes, job->partition); /* The copy resumes after a crash. */
+    /* The copy resumes after a crash, so the pins must survive one. */
+    vnode_save_pins(transfers->vnodes, job->partition);
     uint64_t sequence = group_commit_newest(transfers->commit);
     job->awaits_durable = !group_commit_may_reveal(transfers->commit, sequence);
     if (job->awaits_durable) {
@@ -654,9 +671,10 @@ static struct message job_response(struct transfers *transfers, const struct sen
             &transfers->vnodes->partitions[job->partition], &transfers->env->step)};
 }
 
-/* Add to a response that may end a drain the log entries that the requester lacks. A write that was
- * in flight when the epoch changed can be in no other log, and this one is about to be deleted.
- * Consumers and backups would then have to read the whole partition. */
+/* Suppose that this node is leaving, and a write that was in flight when the epoch changed has
+ * reached only this node. Its entry is in no other dot log, and this log is about to be deleted.
+ * Consumers of changes and backups would then have to read the whole partition to find the write. A
+ * response that may end a drain therefore carries the log entries that the requester lacks. */
 static void hand_over_log(struct transfers *transfers, const struct send_job *job,
                           struct message_chunk *chunk)
 {
@@ -717,14 +735,16 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     }
     if (bytes == 0) {
         if (transfers->vnodes->handoffs[job->partition].keeps) {
-            /* A leaving member is never rebuilt, so it sends what remains. */
+            /* A leaving member is never rebuilt, so it would refuse forever. It discards its dot
+             * set and its unreadable records instead, and answers the next request with what
+             * remains. */
             transfer_discard_vnode(transfers, job->partition);
         }
         log_unsendable(transfers, job->partition);
         refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         return;
     }
-    chunk.chunk.has_gap = job->check->has_gap;
+    chunk.chunk.has_gap = job->check->has_unreadable_range;
     set_chunk_end(transfers, job, last, &chunk.chunk);
     if (chunk.chunk.complete) {
         hand_over_log(transfers, job, &chunk.chunk);
@@ -758,13 +778,16 @@ static bool job_respond(struct transfers *transfers, struct send_job *job,
     return false;
 }
 
-/* Respond with the records before a gap, in a chunk that ends after the gap. Return false if the
- * job needs another scan first, because this one had a dot set and may only have read ahead. */
-static bool job_respond_to_gap(struct transfers *transfers, struct send_job *job,
-                               const struct quorum_scanned *entries, size_t count, bool more)
+/* The scan has met an unreadable range. Respond with the records before it, in a chunk that ends
+ * after it and has no dots.
+ *
+ * Return false, without a response, if this is the first such range. That scan was prepared with a
+ * dot set, and may only have read ahead, so the job needs another one. */
+static bool job_respond_in_part(struct transfers *transfers, struct send_job *job,
+                                const struct quorum_scanned *entries, size_t count, bool more)
 {
-    if (!job->check->has_gap) {
-        job->check->has_gap = true;
+    if (!job->check->has_unreadable_range) {
+        job->check->has_unreadable_range = true;
         return false;
     }
     struct bytes last = range_scan_take_unreadable(transfers->env, &entries, &count, more);
@@ -780,7 +803,8 @@ static void report_failed_scan(struct transfers *transfers, uint16_t partition, 
                 "cannot read partition %u to send it to another replica: %s", partition,
                 err_text(err));
     }
-    if (transfers->vnodes->handoffs[partition].keeps) { /* No scrub reads it. */
+    if (transfers->vnodes->handoffs[partition].keeps) {
+        /* The scrub does not read the copy of a leaving member, and would not find the damage. */
         vnodes_notify_scan_failed(transfers->vnodes, err);
     } else {
         vnodes_notify_suspect(transfers->vnodes, partition);
@@ -803,20 +827,22 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             job_restart(transfers, job);
             return;
         }
-        bool is_gap = err == ERR_CORRUPT && job->accepts_gaps;
-        if (err != OK && !job->check->has_gap) {
+        bool sends_readable = err == ERR_CORRUPT && job->accepts_unreadable_ranges;
+        if (err != OK && !job->check->has_unreadable_range) {
             report_failed_scan(transfers, job->partition, err);
         }
-        if (err != OK && !is_gap) {
+        if (err != OK && !sends_readable) {
             refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         } else if (count > 0 && key_has_slot(entries[0].key) &&
                    range_tombstone_changed(transfers->vnodes, entries[0].key, job->sequence)) {
+            /* A range tombstone may have been collected since the scan began. The scan would then
+             * return keys that the flush has deleted, with nothing left to say so. */
             job_restart(transfers, job);
             return;
         } else if (job->vnode_was_reset) {
             refuse(transfers, job->member, job->partition, job->request, REFUSE_CATCHING_UP);
-        } else if (is_gap ? !job_respond_to_gap(transfers, job, entries, count, more)
-                          : !job_respond(transfers, job, entries, count, more)) {
+        } else if (sends_readable ? !job_respond_in_part(transfers, job, entries, count, more)
+                                  : !job_respond(transfers, job, entries, count, more)) {
             job_restart(transfers, job);
             transfer_send_step(transfers);
             return;

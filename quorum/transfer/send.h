@@ -20,19 +20,18 @@ struct transfer_sender {
     uint64_t warned_ns; /* When a partition was last logged as impossible to send. */
 };
 
-/* Handle a MESSAGE_CHUNK_REQUEST: queue it, or refuse it with REFUSE_NOT_REPLICA,
- * REFUSE_CATCHING_UP or REFUSE_BUSY. The message may instead confirm a drain
- * (handoff_on_confirmation). */
+/* Handle a MESSAGE_CHUNK_REQUEST for digests or keys: queue it, or refuse it with
+ * REFUSE_NOT_REPLICA, REFUSE_CATCHING_UP or REFUSE_BUSY. */
 void transfer_send_on_request(struct transfers *transfers, uint16_t from,
-                              const struct message *request_id);
+                              const struct message *request);
 /* Start the scans of queued requests, as far as the rate limit and the throttle allow. */
 void transfer_send_step(struct transfers *transfers);
 /* Suspend the requests of a suspect member, and resume them when it is live. They are dropped if
  * the member is down or has a `fresh` connection, over which it repeats them. */
 void transfer_send_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);
-/* Invalidate the chunks that are being read from a partition whose dot set is discarded. Their
- * scans may miss discarded records, and their dot sets would then declare those records replaced.
- */
+/* The vnode is about to discard its dot set, and perhaps records. A scan in flight may then miss
+ * those records, while its chunk still has their dots, and the receiver would take them for
+ * deleted. Let the partition's queued requests be refused instead. */
 void transfer_send_on_reset(struct transfers *transfers, uint16_t partition);
 /* Free all queued requests. */
 void transfer_send_release(struct transfers *transfers);

@@ -1,14 +1,18 @@
-/* quorum/transfer/store_epoch.h - store epochs: fence off what a member acknowledged before it lost
- * data.
+/* quorum/transfer/store_epoch.h - store epochs, which void what a member acknowledged before it
+ * lost data.
  *
- * A member raises its store epoch whenever it may have lost data. Another replica records the new
- * epoch durably before it sends that member a chunk. The replica also announces the epoch to all
- * members, on the ordered connections that carry its later responses. Every node that learns of the
- * epoch withdraws the member's earlier acknowledgements, so a lost write completes no quorum
- * (amnesia in model/quorum_model.py).
+ * Suppose that n3 acknowledges a write, loses its disk, and is rebuilt from n1 and n2 before the
+ * write has reached either. If the coordinator then counted the old acknowledgement of n3 and a new
+ * one of n1, the write would succeed with only one copy (amnesia in model/quorum_model.py).
  *
- * A member index can pass to a new member, whose epoch starts at 0 again. An epoch on disk or on
- * the wire therefore comes with the member's `admitted`, and is ignored if that does not match:
+ * A member therefore raises its store epoch whenever it may have lost data. Another replica records
+ * the new epoch durably before it sends that member a chunk. It also announces the epoch to all
+ * members, on the ordered connections that carry its later responses. So the coordinator learns of
+ * the epoch before it gets the acknowledgement of n1, and withdraws that of n3.
+ *
+ * The index of a removed member can pass to a new member, whose epoch starts at 0 again. An epoch
+ * on disk or on the wire therefore comes with `admitted`, which tells the members of one index
+ * apart, and is ignored if that does not match:
  *
  *     meta record "e" + member:         epoch u32 | admitted u64
  *     entry of MESSAGE_STORE_EPOCHS:    member u16 | epoch u32 | admitted u64 */

@@ -1,9 +1,7 @@
 #include "quorum/transfer/transfer.h"
 
-#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/transfer/cursor.h"
-#include "quorum/transfer/deleter.h"
 #include "quorum/transfer/receiver.h"
 #include "quorum/transfer/send.h"
 #include "quorum/transfer/sources.h"
@@ -11,13 +9,10 @@
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/membership/feature_level.h"
 
 enum {
     RECORD_FORMAT = 1,
-    RECORD_ACCEPTED = 0x80, /* Flags in the byte of the reason. */
-    RECORD_UNSYNCED = 0x40,
-    RECORD_MERGES_ALL = 0x20,
+    RECORD_REASON_BITS = 0x1f,    /* The other bits of that byte are flags of the kind. */
     RECORD_INTERVALS_MAX = 65536, /* Limits the memory that a corrupt record can claim. */
 };
 
@@ -30,62 +25,39 @@ static struct bytes record_name(struct arena *arena, uint16_t partition)
     return (struct bytes){name, 3};
 }
 
-/* Return the counter that includes the transfers with this reason. */
-static uint32_t *count_of(struct transfers *transfers, enum transfer_reason reason)
+/* Return the counter that includes the transfers of this kind. */
+static uint32_t *count_of(struct transfers *transfers, const struct transfer_kind *kind)
 {
-    return reason < TRANSFER_DROPPING || reason == TRANSFER_TRUNCATED
-               ? &transfers->catching_up_count
-               : &transfers->moving_count;
-}
-
-static struct receiver_rules rules_of(enum transfer_reason reason)
-{
-    bool has_kept_data = transfer_fetches_missed_writes(reason) || reason == TRANSFER_DRAINING;
-
-    return (struct receiver_rules){
-        .rewrites_all = reason == TRANSFER_CORRUPT,
-        .takes_over = !has_kept_data,
-        .accepts_gaps = !transfer_fetches_missed_writes(reason),
-        .is_join = reason == TRANSFER_JOINING,
-        .is_drain = reason == TRANSFER_DRAINING,
-    };
+    return kind->is_handoff ? &transfers->moving_count : &transfers->catching_up_count;
 }
 
 struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
-                              enum transfer_reason reason)
+                              const struct transfer_kind *kind)
 {
     struct transfer *transfer = mem_alloc_zero(1, sizeof(*transfer));
 
-    ASSERT(reason != TRANSFER_NONE);
     ASSERT(transfers->by_partition[partition] == NULL);
     transfer->partition = partition;
-    transfer->progress.reason = reason;
+    transfer->kind = kind;
+    transfer->progress.reason = kind->reason;
+    transfer->progress.effects = kind->effects;
     transfer->all = transfers;
     transfer->receiver = receiver_new(&(struct receiver_options){
         .layer = transfers->layer,
         .votes = &transfers->votes,
         .schedule = &transfers->schedule,
         .throttle = &transfers->receives,
-        .bytes_received = &transfers->env->stats.transfer_bytes_by_reason[reason],
+        .bytes_received = &transfers->env->stats.transfer_bytes_by_reason[kind->reason],
         .hooks = transfers->receiver_hooks,
         .context = transfer,
         .partition = partition,
-        .rules = rules_of(reason),
+        .rules = kind->rules,
     });
     transfer->progress.position = receiver_position(transfer->receiver);
-    if (reason == TRANSFER_DROPPING) {
-        transfer->deleter = deleter_new(&(struct deleter_options){
-            .layer = transfers->layer,
-            .schedule = &transfers->schedule,
-            .throttle = &transfers->deletes,
-            .partition = partition,
-            .on_done = transfers->on_cleanup_done,
-            .context = transfers,
-        });
+    if (kind->init != NULL) {
+        kind->init(transfer);
     }
-    dotset_init(&transfer->push.interrupted_goal);
-    dotset_init(&transfer->goal);
-    (*count_of(transfers, reason))++;
+    (*count_of(transfers, kind))++;
     transfer_schedule_by(&transfers->schedule, 0);
     transfers->by_partition[partition] = transfer;
     vnode_set_transfer(transfers->vnodes, partition, &transfer->progress);
@@ -95,57 +67,70 @@ struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
 void transfer_free(struct transfers *transfers, struct transfer *transfer)
 {
     ASSERT(transfers->by_partition[transfer->partition] == transfer);
-    ASSERT(*count_of(transfers, transfer->progress.reason) > 0);
+    ASSERT(*count_of(transfers, transfer->kind) > 0);
     transfers->by_partition[transfer->partition] = NULL;
     vnode_set_transfer(transfers->vnodes, transfer->partition, NULL);
     receiver_free(transfer->receiver);
-    deleter_free(transfer->deleter);
-    sources_forget_gaps(transfers, transfer);
-    map_release(&transfer->lost.hashes);
-    dotset_release(&transfer->goal);
-    dotset_release(&transfer->push.interrupted_goal);
-    (*count_of(transfers, transfer->progress.reason))--;
+    sources_forget_unreadable(transfers, transfer);
+    if (transfer->kind->release != NULL) {
+        transfer->kind->release(transfer);
+    }
+    (*count_of(transfers, transfer->kind))--;
     mem_free(transfer);
 }
 
-/* Append the hashes of a complete set, which is never empty. Release 2.1 would refuse them. */
-static void put_lost_keys(const struct env *env, const struct lost_keys *lost, struct buf *out)
+/* Append the kind's part of the record to `out`, and return its flags. */
+static uint8_t save_kind(const struct transfer *transfer, struct buf *out)
 {
-    const struct quorum_io *io = &env->options.io;
-
-    if (!lost->is_complete || io->feature_level == NULL ||
-        io->feature_level(io->context) < FEATURE_LEVEL_2_2 || MUTANT(lost_keys_not_stored)) {
-        return;
+    if (transfer->kind->save == NULL) {
+        dotset_encode(&(struct dotset){0}, out);
+        return 0;
     }
-    MAP_FOR (i, &lost->hashes) {
-        buf_put_be64(out, lost->hashes.slots[i].key);
-    }
+    uint8_t flags = transfer->kind->save(transfer, out);
+    ASSERT((flags & RECORD_REASON_BITS) == 0);
+    return flags;
 }
 
-static void read_lost_keys(struct reader *in, struct lost_keys *lost)
+static enum err recover_kind(struct transfer *transfer, uint8_t flags, struct reader *in)
 {
-    while (!in->failed && reader_left(in) > 0) {
-        (void)map_set(&lost->hashes, reader_be64(in), lost);
+    struct dotset unused = {0};
+
+    if (transfer->kind->recover != NULL) {
+        return transfer->kind->recover(transfer, flags, in);
     }
-    lost->is_complete = lost->hashes.count > 0;
+    enum err err = transfer_read_dots(in, &unused);
+    dotset_release(&unused);
+    return err;
 }
 
-/* The record: format u8, reason u8, sender u16, merged_count u8, one u16 per merged member, cursor
- * size varint, cursor, the dot set of the chunks, the goal, one u64 per lost key. */
+enum err transfer_read_dots(struct reader *in, struct dotset *dots)
+{
+    return dotset_decode(dots, in, RECORD_INTERVALS_MAX);
+}
+
+/* The record has these fields:
+ *
+ *     format u8 | reason and flags u8 | sender u16
+ *     merged_count u8 | one u16 for each member whose copy is merged
+ *     cursor size varint | cursor | the dots that all chunks so far have had
+ *     the kind's part, which begins with a dot set
+ *
+ * The record cannot say that the sender had an unreadable range before the cursor. In that case it
+ * gets the position of the first key, so that a restart meets the range again. */
 void transfer_save(struct transfers *transfers, const struct transfer *transfer)
 {
     static const struct transfer_position START;
-    const struct transfer_position *position =
-        receiver_has_gap(transfer->receiver) ? &START : receiver_position(transfer->receiver);
-    struct buf value;
+    const struct transfer_position *position = receiver_has_unreadable_range(transfer->receiver)
+                                                   ? &START
+                                                   : receiver_position(transfer->receiver);
+    struct buf value, kind_part;
 
     ASSERT(transfer->sources.merged_count <= QUORUM_REPLICAS_MAX);
+    buf_init(&kind_part, SIZE_MAX);
+    uint8_t flags = save_kind(transfer, &kind_part);
     buf_init(&value, SIZE_MAX);
     buf_put_u8(&value, RECORD_FORMAT);
-    buf_put_u8(&value,
-               (uint8_t)(transfer->progress.reason | (transfer->is_accepted ? RECORD_ACCEPTED : 0) |
-                         (transfer->is_unsynced ? RECORD_UNSYNCED : 0) |
-                         (transfer->is_unsynced && transfer->merges_all ? RECORD_MERGES_ALL : 0)));
+    buf_put_u8(&value, (uint8_t)(transfer->kind->reason | flags));
     buf_put_be16(&value, receiver_sender(transfer->receiver));
     buf_put_u8(&value, transfer->sources.merged_count);
     for (unsigned i = 0; i < transfer->sources.merged_count; i++) {
@@ -154,8 +139,8 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
     buf_put_varint(&value, position->cursor.size);
     buf_put_bytes(&value, buf_bytes(&position->cursor));
     dotset_encode(&position->vector, &value);
-    dotset_encode(&transfer->goal, &value);
-    put_lost_keys(transfers->env, &transfer->lost, &value);
+    buf_put_bytes(&value, buf_bytes(&kind_part));
+    buf_release(&kind_part);
     group_commit_set_meta(transfers->commit,
                           record_name(&transfers->env->step, transfer->partition),
                           arena_copy_bytes(&transfers->env->step, buf_bytes(&value)));
@@ -174,17 +159,14 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     if (reader_u8(&in) != RECORD_FORMAT) {
         return ERR_UNSUPPORTED;
     }
-    uint8_t flagged = reader_u8(&in), reason = flagged & (RECORD_MERGES_ALL - 1);
+    uint8_t flagged = reader_u8(&in), reason = flagged & RECORD_REASON_BITS;
     uint16_t sender = reader_be16(&in);
     uint8_t merged = reader_u8(&in);
-    if (reason == TRANSFER_NONE || reason >= TRANSFER_REASONS || merged > QUORUM_REPLICAS_MAX) {
+    if (reason >= TRANSFER_REASONS || transfers->kinds[reason] == NULL ||
+        merged > QUORUM_REPLICAS_MAX) {
         return ERR_MALFORMED;
     }
-    struct transfer *transfer = transfer_new(transfers, partition, (enum transfer_reason)reason);
-    uint8_t flags = reason == TRANSFER_DATA_LOSS ? flagged : 0;
-    transfer->is_accepted = (flags & RECORD_ACCEPTED) != 0;
-    transfer->is_unsynced = (flags & RECORD_UNSYNCED) != 0;
-    transfer->merges_all = (flags & (RECORD_MERGES_ALL | RECORD_ACCEPTED)) != 0;
+    struct transfer *transfer = transfer_new(transfers, partition, transfers->kinds[reason]);
     for (unsigned i = 0; i < merged; i++) {
         sources_recover_merged(transfer, reader_be16(&in));
     }
@@ -194,13 +176,10 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     dotset_init(&vector);
     enum err err = in.failed || !transfer_cursor_is_valid(transfers->env, partition, cursor)
                        ? ERR_MALFORMED
-                       : dotset_decode(&vector, &in, RECORD_INTERVALS_MAX);
+                       : transfer_read_dots(&in, &vector);
     if (err == OK) {
         receiver_recover(transfer->receiver, sender, cursor, &vector);
-        err = dotset_decode(&transfer->goal, &in, RECORD_INTERVALS_MAX);
-    }
-    if (err == OK && reason == TRANSFER_CORRUPT) {
-        read_lost_keys(&in, &transfer->lost);
+        err = recover_kind(transfer, (uint8_t)(flagged & ~RECORD_REASON_BITS), &in);
     }
     dotset_release(&vector);
     if (err != OK || !reader_done(&in)) {
@@ -210,18 +189,51 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     return OK;
 }
 
-void transfer_begin(struct transfers *transfers, uint16_t partition, enum transfer_reason reason)
+struct transfer *transfer_begin(struct transfers *transfers, uint16_t partition,
+                                const struct transfer_kind *kind)
 {
-    struct vnode *p = &transfers->vnodes->partitions[partition];
-
-    ASSERT(reason != TRANSFER_NONE);
+    ASSERT(transfers->kinds[kind->reason] == kind); /* A restart must find the same row. */
     if (transfers->by_partition[partition] != NULL) {
         transfer_free(transfers, transfers->by_partition[partition]);
     }
-    struct transfer *transfer = transfer_new(transfers, partition, reason);
-    transfers->env->stats.transfers_started +=
-        transfer_fetches_missed_writes(reason) || reason == TRANSFER_DATA_LOSS;
-    vnode_mark_changed(p); /* The next report announces the transfer. */
+    struct transfer *transfer = transfer_new(transfers, partition, kind);
+    transfers->env->stats.transfers_started += kind->is_counted;
+    /* The next report tells the other replicas of the transfer. */
+    vnode_mark_changed(&transfers->vnodes->partitions[partition]);
+    transfer_save(transfers, transfer);
+    return transfer;
+}
+
+void transfer_on_new_replicas(struct transfers *transfers, uint16_t partition)
+{
+    struct transfer *transfer = transfers->by_partition[partition];
+
+    if (transfer != NULL && transfer->kind->on_new_replicas != NULL) {
+        transfer->kind->on_new_replicas(transfer);
+    }
+}
+
+void transfer_cancel(struct transfer *transfer)
+{
+    struct transfers *transfers = transfer->all;
+    uint16_t partition = transfer->partition;
+
+    transfer_free(transfers, transfer);
+    vnode_mark_changed(&transfers->vnodes->partitions[partition]);
+    transfer_delete_record(transfers, partition);
+}
+
+void transfer_restart(struct transfer *transfer)
+{
+    struct transfers *transfers = transfer->all;
+
+    if (transfers->env->replicas[transfer->partition].self < 0) {
+        transfer_cancel(transfer);
+        return;
+    }
+    receiver_restart(transfer->receiver);
+    sources_reset(transfers, transfer);
+    transfer->lock_serial = 0;
     transfer_save(transfers, transfer);
 }
 

@@ -1,18 +1,15 @@
 #include "quorum/transfer/transfers.h"
 
-#include "base/mutant.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/throttle.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/round/round.h"
-#include "quorum/transfer/catch_up.h"
-#include "quorum/transfer/data_loss.h"
-#include "quorum/transfer/deleter.h"
 #include "quorum/transfer/estimate.h"
+#include "quorum/transfer/finish.h"
 #include "quorum/transfer/handoff.h"
-#include "quorum/transfer/rebuild.h"
+#include "quorum/transfer/kinds.h"
 #include "quorum/transfer/receiver.h"
 #include "quorum/transfer/send.h"
 #include "quorum/transfer/sources.h"
@@ -25,37 +22,28 @@
 
 /* ---- The hooks of the receiver. Their context is the transfer. ---- */
 
-/* Return true if a record that no source can supply must block the transfer. A corrupt vnode waits
- * only if the other replicas form a quorum, because one record would otherwise cost the partition.
- * It does not wait for a record that it never had: the rebuild of the source decides about that. */
 static bool waits_for_unreadable(void *context, struct bytes key)
 {
     const struct transfer *transfer = context;
-    const struct env *env = transfer->all->env;
-    const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
 
-    if (transfer->progress.reason == TRANSFER_CORRUPT) {
-        return (rebuild_may_have_lost(transfer, key) || MUTANT(rebuild_waits_for_any_record)) &&
-               placement_other_copies(env, transfer->partition) >= MAX(set->r, set->w);
-    }
-    return transfer->progress.reason == TRANSFER_DATA_LOSS && !transfer->merges_all &&
-           !transfer->is_unsynced && set->w <= 2;
+    return transfer->kind->waits_for_unreadable != NULL &&
+           transfer->kind->waits_for_unreadable(transfer, key);
 }
 
 static struct sender_role sender_role(void *context)
 {
     const struct transfer *transfer = context;
-    enum transfer_reason reason = transfer->progress.reason;
     bool is_last = sources_sender_is_last(transfer);
-
-    return (struct sender_role){
+    struct sender_role role = {
         .is_last = is_last,
-        .follows_all = is_last || sources_sender_repeats(transfer),
-        .resolves_orphans = (reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT) &&
-                            is_last && !transfer_restores_dots(transfer),
-        .deletes_orphans = data_loss_is_stale(transfer->all, transfer),
-        .may_have_lost_data = transfer->merges_all,
+        .follows_all =
+            is_last || sources_must_repeat(transfer, receiver_sender(transfer->receiver)),
     };
+
+    if (transfer->kind->describe_sender != NULL) {
+        transfer->kind->describe_sender(transfer, &role);
+    }
+    return role;
 }
 
 /* Return false while the transfer is paused, writes are stopped, or the disk is too full for it. */
@@ -63,19 +51,15 @@ static bool may_request(void *context)
 {
     const struct transfer *transfer = context;
     const struct transfers *transfers = transfer->all;
-    enum transfer_reason reason = transfer->progress.reason;
-    bool moves = reason == TRANSFER_JOINING || reason == TRANSFER_DRAINING;
 
-    if ((moves && transfers->paused) || transfers->env->write_stall == WRITE_STALL_STOPPED) {
+    if ((transfer->kind->is_handoff && transfers->paused) ||
+        transfers->env->write_stall == WRITE_STALL_STOPPED) {
         return false;
     }
-    /* A comparison stores no keys, and is usually all that a drain needs. Without it, full members
-     * would each keep the data that they have handed off, and wait for the others to have space. */
-    if (reason == TRANSFER_DRAINING && !receiver_wants_keys(transfer->receiver)) {
-        return true;
+    if (transfer->kind->has_disk_space != NULL) {
+        return transfer->kind->has_disk_space(transfer);
     }
-    /* A join may not use the disk reserve, because the old replicas still hold the data. */
-    return disk_space_here(transfers->env, reason != TRANSFER_JOINING);
+    return disk_space_here(transfers->env, true /* may use the reserve */);
 }
 
 static void on_compared(void *context, uint64_t cost)
@@ -104,17 +88,18 @@ static void on_copied(void *context, uint16_t sender, bool is_corrupt)
     struct transfer *transfer = context;
 
     sources_on_copied(transfer, sender, is_corrupt);
-    if (transfer->progress.reason == TRANSFER_DRAINING) {
-        handoff_on_drained(transfer->all, transfer->partition, sender);
+    if (transfer->kind->on_copied != NULL) {
+        transfer->kind->on_copied(transfer, sender);
     }
     transfer_save(transfer->all, transfer);
 }
 
-static void on_gap(void *context, uint16_t sender, const struct dotset *dots, bool has_readable)
+static void on_partly_copied(void *context, uint16_t sender, const struct dotset *dots,
+                             bool has_readable)
 {
     struct transfer *transfer = context;
 
-    if (sources_on_gap(transfer, sender, dots, has_readable)) {
+    if (sources_on_partly_copied(transfer, sender, dots, has_readable)) {
         on_copied(transfer, sender, false /* is_corrupt */);
     } else {
         transfer_save(transfer->all, transfer);
@@ -129,17 +114,20 @@ static void on_postponed(void *context)
 static void on_refused(void *context, enum refuse_reason reason)
 {
     struct transfer *transfer = context;
+    uint16_t sender = receiver_sender(transfer->receiver);
 
-    if (sources_on_refused(transfer, reason)) {
-        transfer_save(transfer->all, transfer);
+    sources_on_refused(transfer, reason);
+    if (transfer->kind->on_refused != NULL) {
+        transfer->kind->on_refused(transfer, sender, reason);
     }
 }
 
 static void on_unreadable(void *context)
 {
-    const struct transfer *transfer = context;
+    struct transfer *transfer = context;
 
-    rebuild_restart(transfer->all, transfer->partition);
+    ASSERT(transfer->kind->on_unreadable != NULL);
+    transfer->kind->on_unreadable(transfer);
 }
 
 static const struct receiver_hooks RECEIVER_HOOKS = {
@@ -150,34 +138,17 @@ static const struct receiver_hooks RECEIVER_HOOKS = {
     .on_merged = on_merged,
     .on_advanced = on_advanced,
     .on_copied = on_copied,
-    .on_gap = on_gap,
+    .on_partly_copied = on_partly_copied,
     .on_postponed = on_postponed,
     .on_refused = on_refused,
     .on_unreadable = on_unreadable,
 };
 
-static void cleanup_on_done(void *context, uint16_t partition)
-{
-    struct transfers *transfers = context;
-
-    catchup_end(transfers, partition);
-    if (transfers->env->replicas[partition].self >= 0) {
-        /* The other replicas leave this one out of their quorums until its next report. */
-        vnodes_notify_rebuild(transfers->vnodes);
-    }
-}
-
 /* ---- The steps of all transfers ---- */
 
 enum {
     COPIES_MAX = 16,      /* The partitions whose keys are copied concurrently. */
-    CLEANUPS_MAX = 2,     /* More scans would occupy the threads that read for clients. */
     COMPARISONS_MAX = 32, /* The requests for digests that may be in flight. */
-};
-
-/* The transfers that are waiting for a peer or the disk, or are merging. */
-struct in_flight {
-    unsigned copies, comparisons, cleanups;
 };
 
 static void on_timer(void *context, struct timer *timer);
@@ -195,7 +166,8 @@ static void on_change(void *context, struct bytes key, const struct object *befo
     }
 }
 
-/* A sender that has discarded its dot set may have lost its pinned dots too. */
+/* Another replica has discarded its dot set. If it is the sender, it may also have lost the
+ * residual dots that it had pinned for this copy (receiver.h), so the copy begins again. */
 static void on_replica_reset(void *context, uint16_t partition, unsigned replica)
 {
     struct transfers *transfers = context;
@@ -228,7 +200,7 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
         .epochs = epochs,
         .votes = votes,
         .receiver_hooks = &RECEIVER_HOOKS,
-        .on_cleanup_done = cleanup_on_done,
+        .kinds = TRANSFER_KINDS,
     };
     transfers->by_partition = mem_alloc_zero(transfers->env->options.partitions_count,
                                              sizeof(transfers->by_partition[0]));
@@ -254,51 +226,8 @@ void transfers_release(struct transfers *transfers)
     mem_free(transfers->by_partition);
 }
 
-/* An old replica that joins counts as one of its own sources, so it waits like them. */
-static bool awaits_own_locks(const struct transfers *transfers, struct transfer *transfer)
-{
-    const struct locks *locks = &transfers->layer->locks;
-
-    if (transfer->lock_serial == 0) {
-        transfer->lock_serial = locks->serial + 1;
-    }
-    return (transfer->progress.reason == TRANSFER_JOINING ||
-            handoff_succeeds_voters(transfers, transfer)) &&
-           placement_is_old_replica(transfers->env, transfer->partition) &&
-           locks_have_older(locks, transfer->partition, transfer->lock_serial);
-}
-
-/* End a transfer and free it, once its keys are durable. */
-static void finish(struct transfers *transfers, struct transfer *transfer)
-{
-    uint16_t partition = transfer->partition;
-
-    if (awaits_own_locks(transfers, transfer)) {
-        return;
-    }
-    if (receiver_has_unsynced_keys(transfer->receiver)) {
-        transfer_schedule_after_sync(&transfers->schedule);
-        return;
-    }
-    if (data_loss_is_stale(transfers, transfer) && !MUTANT(stale_store_one_pass)) {
-        transfer_discard_vnode(transfers, partition);
-        data_loss_begin_again(transfers, partition)->is_second_pass = true;
-        transfers->env->stats.transfers_completed++;
-        return;
-    }
-    if (transfer_restores_dots(transfer)) {
-        /* Every surviving version of these dots is here now. Without them, all keys would be
-         * orphans, and each overwritten version would leave a gap in the dot set for good. */
-        vnode_claim(&transfers->vnodes->partitions[partition], &transfer->goal);
-    }
-    handoff_on_transfer_done(transfers, transfer);
-    catchup_end(transfers, partition);
-    vnode_checkpoint(transfers->vnodes, partition);
-    vnode_recheck_tombstones(&transfers->vnodes->partitions[partition]);
-}
-
 static void request_keys(struct transfers *transfers, struct transfer *transfer,
-                         struct in_flight *in_flight)
+                         struct transfers_in_flight *in_flight)
 {
     if (transfer_schedule_permits(&transfers->schedule, &transfers->receives)) {
         receiver_request(transfer->receiver);
@@ -308,9 +237,10 @@ static void request_keys(struct transfers *transfers, struct transfer *transfer,
     }
 }
 
-/* A comparison reads no keys, but its result is written. A configuration can begin hundreds. */
+/* A comparison reads no keys, but it is limited and throttled too: its result is written to the
+ * disk, and one change of the configuration can begin hundreds of transfers. */
 static void request_digests(struct transfers *transfers, struct transfer *transfer,
-                            struct in_flight *in_flight)
+                            struct transfers_in_flight *in_flight)
 {
     if (in_flight->comparisons < COMPARISONS_MAX &&
         transfer_schedule_permits(&transfers->schedule, &transfers->comparisons)) {
@@ -324,7 +254,7 @@ static void request_digests(struct transfers *transfers, struct transfer *transf
 
 /* End a transfer that has nothing in flight, or send its next request if the limits allow. */
 static void end_or_request(struct transfers *transfers, struct transfer *transfer,
-                           struct in_flight *in_flight)
+                           struct transfers_in_flight *in_flight)
 {
     bool may_copy = in_flight->copies < COPIES_MAX;
 
@@ -332,8 +262,8 @@ static void end_or_request(struct transfers *transfers, struct transfer *transfe
     if (!may_copy && receiver_wants_keys(transfer->receiver)) {
         return; /* This is the state of most partitions, so it is checked first. */
     }
-    if (sources_have_enough(transfers, transfer)) {
-        finish(transfers, transfer);
+    if (transfer->kind->has_enough(transfer)) {
+        transfer_finish(transfer);
         return;
     }
     if (!may_request(transfer)) {
@@ -352,37 +282,34 @@ static void end_or_request(struct transfers *transfers, struct transfer *transfe
 
 /* Take the next step of a transfer. The call may free `transfer`. */
 static void transfer_step(struct transfers *transfers, struct transfer *transfer,
-                          struct in_flight *in_flight)
+                          struct transfers_in_flight *in_flight)
 {
     ASSERT(transfers->by_partition[transfer->partition] == transfer);
     sources_expire_refusals(transfer);
     if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor) {
-        /* A power failure could still restore the discarded dot set. */
+        /* The vnode has discarded its dot set, but that is not durable yet. If the transfer went
+         * on, a power failure could bring the old dot set back. */
         transfer_schedule_after_sync(&transfers->schedule);
-    } else if (transfer->progress.reason == TRANSFER_DROPPING) {
-        if (in_flight->cleanups < CLEANUPS_MAX && deleter_step(transfer->deleter)) {
-            in_flight->cleanups++;
-        }
-    } else if (transfer->progress.sending_writes) {
-        rebuild_push_step(transfers, transfer);
+    } else if (transfer->kind->step != NULL) {
+        transfer->kind->step(transfer, in_flight);
     } else if (receiver_step(transfer->receiver)) {
         end_or_request(transfers, transfer, in_flight);
     }
 }
 
+/* Count the work that is in flight, and then give every transfer a step. */
 static void step_all(struct transfers *transfers)
 {
     uint32_t partitions = transfers->env->options.partitions_count;
-    struct in_flight in_flight = {0};
+    struct transfers_in_flight in_flight = {0};
 
     for (uint32_t p = 0; p < partitions; p++) {
         struct transfer *transfer = transfers->by_partition[p];
         if (transfer == NULL) {
             continue;
         }
-        if (transfer->progress.reason == TRANSFER_DROPPING) {
-            in_flight.cleanups += deleter_is_scanning(transfer->deleter);
-            continue;
+        if (transfer->kind->count_in_flight != NULL) {
+            transfer->kind->count_in_flight(transfer, &in_flight);
         }
         enum receiver_activity activity = receiver_activity(transfer->receiver);
         in_flight.comparisons += activity == RECEIVER_COMPARING;
@@ -425,6 +352,16 @@ static void on_timer(void *context, struct timer *timer)
 
     run_due(transfers);
     timer_set(transfers->env->background, timer, work_at_ns(transfers));
+}
+
+void transfers_on_chunk_request(struct transfers *transfers, uint16_t from,
+                                const struct message *request)
+{
+    if (request->chunk_request.drained) {
+        handoff_on_confirmation(transfers, from, request->partition);
+    } else {
+        transfer_send_on_request(transfers, from, request);
+    }
 }
 
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh)

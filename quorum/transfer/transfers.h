@@ -1,9 +1,13 @@
-/* quorum/transfer/transfers.h - advances and ends all transfers into this node's vnodes.
+/* quorum/transfer/transfers.h - advances all transfers into this node's vnodes.
  *
- * Each step of the timer lets the idle transfers send their next request, within limits on how many
- * copy, compare or delete at once, and within the share of background work. transfer.h lists the
- * modules that begin transfers. This module owns struct transfers, except for `sender` (send.h),
- * `report` (estimate.h) and `rebuild_epoch` (data_loss.h). The sender shares the timer. */
+ * A timer gives every transfer a step. In its step, a transfer continues with the response that it
+ * has received, or sends its next request, or ends because it has enough (finish.h). Limits on how
+ * many transfers compare or copy at once, and the throttle for background work, keep the node
+ * responsive for clients.
+ *
+ * This module also connects the receiver of each transfer (receiver.h) with its sources (sources.h)
+ * and its row (kind.h). It owns struct transfers, except for `sender` (send.h), `report`
+ * (estimate.h) and `rebuild_epoch` (data_loss.h). The sending side uses the same timer. */
 #pragma once
 
 #include "quorum/transfer/transfer.h"
@@ -13,7 +17,11 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
                     struct store_epochs *epochs, struct voter_hooks votes);
 /* Free all transfers and send jobs. The durable records stay. */
 void transfers_release(struct transfers *transfers);
-/* Pause or resume the transfers from old to new replicas. Other transfers continue. */
+/* Handle a MESSAGE_CHUNK_REQUEST. It either asks for a part of this node's copy (send.h), or
+ * confirms that its sender has drained that copy (handoff.h). */
+void transfers_on_chunk_request(struct transfers *transfers, uint16_t from,
+                                const struct message *request);
+/* Pause or resume the joins and drains. Other transfers continue. */
 void transfers_set_paused(struct transfers *transfers, bool paused);
 /* Handle a change in a member's liveness. `fresh` means that the connection is new. */
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);

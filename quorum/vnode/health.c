@@ -44,7 +44,7 @@ void health_mark_corrupt(struct health *health, uint16_t partition, const char *
 
     ASSERT(partition < env->options.partitions_count);
     if (state->corrupt || !placement_has_other_copy(env, partition) ||
-        vnode_transfer_reason(health->vnodes, partition) == TRANSFER_CORRUPT ||
+        vnode_is_in_corruption_rebuild(health->vnodes, partition) ||
         replica_index(env, partition, env->options.self) < 0) {
         return;
     }
@@ -63,7 +63,7 @@ void health_on_unreadable(struct health *health, struct bytes key)
         return;
     }
     uint16_t partition = partition_of_key(health->env, key);
-    if (vnode_transfer_reason(health->vnodes, partition) == TRANSFER_DROPPING ||
+    if (vnode_is_in_cleanup(health->vnodes, partition) ||
         (health->env->replicas[partition].self < 0 && !health->vnodes->handoffs[partition].keeps)) {
         /* The partition is being deleted, so nothing would ever release the key from quarantine. */
         return;

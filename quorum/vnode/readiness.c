@@ -112,7 +112,7 @@ void readiness_on_sleep(struct readiness *readiness, uint64_t slept_ns)
 bool readiness_is_behind(struct readiness *readiness, uint16_t partition)
 {
     /* Cleanup after a handoff is not catching up, even if the partition is already coming back. */
-    bool cleans_up = vnode_transfer_reason(readiness->vnodes, partition) == TRANSFER_DROPPING;
+    bool cleans_up = vnode_is_in_cleanup(readiness->vnodes, partition);
 
     readiness_update(readiness, partition);
     return readiness->env->replicas[partition].self >= 0 && !cleans_up &&

@@ -23,10 +23,20 @@ struct transfer_position {
     struct dotset vector; /* The intersection of the dot sets of all chunks so far. */
 };
 
+/* What a partition transfer means for its vnode. The kind of the transfer decides that
+ * (transfer/kind.h). */
+struct transfer_effects {
+    /* If false, the vnode also coordinates nothing and serves no reads. */
+    bool counts_toward_quorum;
+    bool is_behind;        /* It counts, but may lack many writes: see replica_is_current. */
+    bool is_untrusted;     /* It has discarded its dot set, and must not be copied by others. */
+    bool refuses_requests; /* It does not even store the writes that it is sent. */
+};
+
 /* The part of a partition transfer that reads and writes must take into account. */
 struct transfer_progress {
     enum transfer_reason reason;
-    bool sending_writes; /* A rebuild is still sending our writes to the other replicas. */
+    struct transfer_effects effects;
     const struct transfer_position *position;
 };
 
@@ -71,7 +81,7 @@ struct vnode {
     const struct transfer_progress
         *transfer;             /* Borrowed from the transfer in progress; NULL: none. */
     uint32_t peers_excluded;   /* Bit i: replica i counts toward no quorum. */
-    uint32_t peers_behind;     /* Bit i: replica i is in TRANSFER_TRUNCATED. */
+    uint32_t peers_behind;     /* Bit i: replica i is behind (struct transfer_effects). */
     uint32_t peers_rebuilding; /* Bit i: replica i is rebuilding; its data is untrusted. */
     bool checkpoint_due;       /* `vector` has dots that neither checkpoint nor log has. */
     uint32_t checkpoint_round; /* The anti-entropy round of the last checkpoint. */
@@ -174,7 +184,7 @@ void vnode_claim(struct vnode *vnode, const struct dotset *dots);
 void vnode_note_reported(struct vnode *vnode, unsigned replica, uint32_t round);
 /* Make the next anti-entropy round send the dot set to `replica` again. */
 void vnode_report_again(struct vnode *vnode, unsigned replica);
-/* Record whether another replica is in TRANSFER_TRUNCATED. Return true if it has just finished. */
+/* Record whether another replica is behind. Return true if it has just caught up. */
 bool vnode_set_peer_behind(struct vnode *vnode, unsigned replica, bool behind);
 /* Record whether another replica counts toward no quorum. Return true if it has just finished. */
 bool vnode_set_peer_excluded(struct vnode *vnode, unsigned replica, bool excluded);

@@ -482,6 +482,21 @@ enum transfer_reason vnode_transfer_reason(const struct vnodes *vnodes, uint16_t
     return transfer != NULL ? transfer->reason : TRANSFER_NONE;
 }
 
+bool vnode_has_lost_data(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnode_transfer_reason(vnodes, partition) == TRANSFER_DATA_LOSS;
+}
+
+bool vnode_is_in_corruption_rebuild(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnode_transfer_reason(vnodes, partition) == TRANSFER_CORRUPT;
+}
+
+bool vnode_is_in_cleanup(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnode_transfer_reason(vnodes, partition) == TRANSFER_DROPPING;
+}
+
 bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned replica)
 {
     const struct env *env = vnodes->env;
@@ -523,10 +538,9 @@ bool vnode_runs_deletes(const struct vnodes *vnodes, uint16_t partition)
 
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)
 {
-    enum transfer_reason reason = vnode_transfer_reason(vnodes, partition);
+    const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
 
-    return reason == TRANSFER_DATA_LOSS || reason == TRANSFER_DROPPING ||
-           (reason == TRANSFER_CORRUPT && !vnodes->partitions[partition].transfer->sending_writes);
+    return transfer != NULL && transfer->effects.is_untrusted;
 }
 
 static bool has_merged(const struct transfer_progress *transfer, struct bytes key)
@@ -650,11 +664,10 @@ void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,
                         const struct transfer_progress *transfer)
 {
     ASSERT(transfer == NULL || transfer->reason != TRANSFER_NONE);
-    ASSERT(vnodes->lost_data_count > 0 ||
-           vnode_transfer_reason(vnodes, partition) != TRANSFER_DATA_LOSS);
-    vnodes->lost_data_count -= vnode_transfer_reason(vnodes, partition) == TRANSFER_DATA_LOSS;
+    ASSERT(vnodes->lost_data_count > 0 || !vnode_has_lost_data(vnodes, partition));
+    vnodes->lost_data_count -= vnode_has_lost_data(vnodes, partition);
     vnodes->partitions[partition].transfer = transfer;
     vnodes->env->status_changes++;
-    vnodes->lost_data_count += vnode_transfer_reason(vnodes, partition) == TRANSFER_DATA_LOSS;
+    vnodes->lost_data_count += vnode_has_lost_data(vnodes, partition);
     ASSERT(vnodes->lost_data_count <= vnodes->env->options.partitions_count);
 }

@@ -103,7 +103,7 @@ struct vnodes {
     uint64_t checkpointed;           /* The sequence of the last checkpoint. */
     uint32_t round;                  /* The number of anti-entropy rounds since the start. */
     uint32_t range_tombstones_count; /* In all partitions. */
-    uint32_t lost_data_count;        /* The vnodes whose sync reason is TRANSFER_DATA_LOSS. */
+    uint32_t lost_data_count;        /* The vnodes for which vnode_has_lost_data is true. */
     struct vnode_observer observers[VNODE_OBSERVERS_MAX];
     unsigned observers_count;
 };
@@ -164,6 +164,12 @@ void vnodes_begin_round(struct vnodes *vnodes);
 bool vnodes_lost_data(const struct vnodes *vnodes);
 /* Return why the vnode is catching up, or TRANSFER_NONE. */
 enum transfer_reason vnode_transfer_reason(const struct vnodes *vnodes, uint16_t partition);
+/* Return true while the vnode is being rebuilt because this node may have lost data. */
+bool vnode_has_lost_data(const struct vnodes *vnodes, uint16_t partition);
+/* Return true while the vnode is being rebuilt after corruption, including the push phase. */
+bool vnode_is_in_corruption_rebuild(const struct vnodes *vnodes, uint16_t partition);
+/* Return true while the keys of the vnode are being deleted, after a handoff. */
+bool vnode_is_in_cleanup(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if enough replicas are ready for reads and writes with the default R and W. */
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if all replicas are ready, the old and the new ones. */
@@ -198,8 +204,8 @@ bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, stru
  * is always initialized and which the caller releases. */
 const struct dotset *vnode_covered_dots(const struct vnodes *vnodes, struct bytes key,
                                         struct dotset *scratch);
-/* Publish the progress of the transfer into a vnode; NULL means that it has ended. `sync` must stay
- * valid, with the same reason, until it is replaced. */
+/* Publish the progress of the transfer into a vnode; NULL means that it has ended. `transfer` must
+ * stay valid and keep its reason and effects until it is replaced. */
 void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,
                         const struct transfer_progress *transfer);
 
@@ -208,12 +214,27 @@ static inline bool vnode_is_excluded(const struct vnodes *vnodes, uint16_t parti
 {
     const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
 
-    return transfer != NULL && transfer_excludes_from_quorum(transfer->reason);
+    return transfer != NULL && !transfer->effects.counts_toward_quorum;
+}
+
+/* Return true if the vnode counts toward quorums, but is catching up after log truncation. */
+static inline bool vnode_is_behind(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
+
+    return transfer != NULL && transfer->effects.is_behind;
+}
+
+/* Return true if the vnode must store no write, like a replica that is down. */
+static inline bool vnode_refuses_requests(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
+
+    return transfer != NULL && transfer->effects.refuses_requests;
 }
 
 /* Return true if the vnode counts toward no quorum, or is catching up after log truncation. */
 static inline bool vnode_is_catching_up(const struct vnodes *vnodes, uint16_t partition)
 {
-    return vnode_is_excluded(vnodes, partition) ||
-           vnode_transfer_reason(vnodes, partition) == TRANSFER_TRUNCATED;
+    return vnode_is_excluded(vnodes, partition) || vnode_is_behind(vnodes, partition);
 }

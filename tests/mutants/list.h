@@ -250,7 +250,8 @@
     X(corrupt_sender_ignored, 4,                                                                   \
       "a rebuild drops the siblings that a corrupt source has replaced")                           \
     X(corrupt_copy_merged_once, 4, "a corrupt copy is merged again after the other sources")       \
-    X(gap_ignored, 1, "a copy with a gap counts only if other sources have supplied its writes")   \
+    X(unreadable_range_ignored, 1,                                                                 \
+      "a partial copy counts only if others have supplied its writes")                             \
     X(set_aside_trusts_peers, 7, "a store stays if no other replica can read one of its slots")    \
     X(set_aside_ignores_dots, 7, "a store stays until an intact replica has all its writes")       \
     X(set_aside_concurrent, 7, "only one store is set aside at a time")                            \

@@ -173,8 +173,7 @@ static bool still_replicates(const struct txn_voter *voter, const struct attempt
     const struct vnodes *vnodes = &voter->layer->vnodes;
     uint16_t partition = group->partition;
 
-    if (env->replicas[partition].self < 0 ||
-        vnode_transfer_reason(vnodes, partition) == TRANSFER_DROPPING) {
+    if (env->replicas[partition].self < 0 || vnode_refuses_requests(vnodes, partition)) {
         return false;
     }
     return env->replicas[partition].epoch <= group->epoch || MUTANT(txn_former_replica_issues) ||

@@ -27,8 +27,13 @@ static const struct keyspace *quorum_at(const struct sim *sim, unsigned node)
 static bool is_syncing(const struct sim *sim, unsigned node, uint16_t partition)
 {
     const struct keyspace *keyspace = quorum_at(sim, node);
-    return keyspace != NULL && partition < sim->swarm.partitions &&
-           transfer_excludes_from_quorum(keyspace_transfer_reason(keyspace, partition));
+    if (keyspace == NULL || partition >= sim->swarm.partitions) {
+        return false;
+    }
+    /* The reasons are listed here, so that the check does not rely on the rows that it tests. */
+    enum transfer_reason reason = keyspace_transfer_reason(keyspace, partition);
+    return reason == TRANSFER_SUSPECT || reason == TRANSFER_DATA_LOSS ||
+           reason == TRANSFER_CORRUPT || reason == TRANSFER_DROPPING;
 }
 
 /* Return a counter that rises whenever a vnode of `node` begins or ends a catch-up. */

@@ -29,7 +29,7 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
     };
 
     (void)fprintf(out, "; %s%s", NAMES[transfer->progress.reason],
-                  transfer->progress.sending_writes ? " (sending its writes)" : "");
+                  transfer->push.began_ns != 0 ? " (sending its writes)" : "");
     print_members(out, "copied from", transfer->sources.merged, transfer->sources.merged_count);
     uint16_t sender = receiver_sender(transfer->receiver);
     if (sender != QUORUM_MEMBER_NONE) {

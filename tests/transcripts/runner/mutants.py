@@ -139,7 +139,7 @@ KILLED_BY = {
     "stale_store_merged": "an_old_disk_returns_after_its_replacement",
     "stale_store_one_pass": "an_old_disk_returns_after_its_replacement",
     "corrupt_sender_ignored": "a_replaced_sibling_after_two_rebuilds",
-    "gap_ignored": "a_rebuild_gives_up_no_write_unasked",
+    "unreadable_range_ignored": "a_rebuild_gives_up_no_write_unasked",
     "set_aside_trusts_peers": "a_store_with_the_last_readable_copy_stays",
     "set_aside_ignores_dots": "a_store_stays_while_no_intact_replica_has_its_write",
     "set_aside_concurrent": "two_corrupt_stores_are_set_aside_in_turn",

@@ -75,7 +75,8 @@ TEST(the_view_follows_a_partition_that_falls_behind)
     struct cluster cluster;
     struct node *node = start(&cluster);
     struct vnode_layer *layer = &node->env.keyspace->vnode;
-    const struct transfer_progress transfer = {.reason = TRANSFER_TRUNCATED};
+    const struct transfer_progress transfer = {
+        .reason = TRANSFER_TRUNCATED, .effects = {.counts_toward_quorum = true, .is_behind = true}};
 
     vnode_set_transfer(&layer->vnodes, 0, &transfer);
     ck_assert_uint_eq(refresh(node)->partitions_behind, 1);

@@ -69,8 +69,10 @@ static void fixture_init(struct fixture *f)
     env_init(&f->env, &config, &options, (struct dispatcher){0});
     vnode_layer_init(&f->layer, &f->env);
     static const struct transfer_position start;
-    static const struct transfer_progress behind = {.reason = TRANSFER_TRUNCATED,
-                                                    .position = &start};
+    static const struct transfer_progress behind = {
+        .reason = TRANSFER_TRUNCATED,
+        .effects = {.counts_toward_quorum = true, .is_behind = true},
+        .position = &start};
     for (uint16_t p = 0; p < PARTITIONS; p++) {
         vnode_set_transfer(&f->layer.vnodes, p, &behind);
     }

@@ -1,11 +1,12 @@
 /* tests/unit/quorum/transfer/test_transfer.c - transfers that meet malformed input from a peer or a
- * disk. The transcripts cover the protocol. */
+ * disk, and the rows of the kinds. The transcripts cover the protocol. */
 #include "quorum/transfer/transfer.h"
 
 #include "keyspace/dispatch.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/recovery.h"
 #include "quorum/env/placement.h"
+#include "quorum/transfer/kinds.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "ring/slot.h"
 
@@ -108,5 +109,22 @@ TEST(stored_keys_without_a_slot_are_passed_over)
     finish_with(cluster, parked_chunk);
 }
 
+TEST(every_reason_has_a_row_with_the_required_functions)
+{
+    ck_assert_ptr_null(TRANSFER_KINDS[TRANSFER_NONE]);
+    for (unsigned reason = TRANSFER_NONE + 1; reason < TRANSFER_REASONS; reason++) {
+        const struct transfer_kind *kind = TRANSFER_KINDS[reason];
+        ck_assert_ptr_nonnull(kind);
+        ck_assert_uint_eq(kind->reason, reason);
+        ck_assert((kind->save == NULL) == (kind->recover == NULL));
+        if (kind->step == NULL) {
+            ck_assert(kind->sources != NULL && kind->sources_needed != NULL);
+            ck_assert(kind->score != NULL && kind->has_enough != NULL);
+            ck_assert(!kind->effects.is_untrusted || kind->on_unreadable != NULL);
+        }
+    }
+}
+
 UNIT_MAIN(a_chunk_may_omit_only_values, a_range_tombstone_with_an_invalid_dot_is_not_stored,
-          stored_keys_without_a_slot_are_passed_over)
+          stored_keys_without_a_slot_are_passed_over,
+          every_reason_has_a_row_with_the_required_functions)
