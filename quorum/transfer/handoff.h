@@ -11,8 +11,9 @@
  *   next    a leaving member   cleans up (cleanup.h), once all replicas have drained it
  *
  * A vnode that joins or drains answers reads and acknowledges writes, although it may lack data.
- * That is safe because every request of a joint epoch also needs a quorum of the old replicas, and
- * because merging a version twice changes nothing.
+ * For a join, that is safe because every request of a joint epoch also needs a quorum of the old
+ * replicas. A drain begins after the joins, so every quorum already has all acknowledged writes. In
+ * both cases, a version may arrive twice, and the second merge changes nothing.
  *
  * A new epoch is written to the batch that is open when the node learns of it. It is therefore
  * durable before any response is sent under it. */

@@ -40,6 +40,10 @@
  * files, cursor.c computes positions among the keys, schedule.c times the steps, estimate.c
  * predicts the remaining time, and store_epoch.c tells the cluster that a member has lost data.
  *
+ * A restart loses little: the stored record has the merged sources, the position in the current
+ * sender's copy, and the state of the kind. Only KIND_PUSH is not stored (push.h). The vnode counts
+ * toward quorums during a join, a drain and KIND_CATCH_UP, and during no other kind.
+ *
  * Many functions write to "the open batch". That is the group commit which is being collected
  * (vnode/group_commit.h): all that it contains becomes durable together, or not at all. */
 #pragma once
