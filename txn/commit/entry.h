@@ -137,7 +137,9 @@ struct entries {
     /* By coordinator, its *floor*: the highest stamp among the ids of its attempts that have ended
      * here since this process started. A delayed PREPARE must not lock keys for an attempt that the
      * other voters have forgotten. If a PREPARE of an attempt that writes finds no entry, and its
-     * stamp is not above the floor, the voter therefore says no (rule 5, on late votes). */
+     * stamp is not above the floor, the voter therefore says no (rule 5, on late votes). The model
+     * also raises all floors at a start. That is needless here, because a PREPARE is sent only once
+     * and over a direct connection, so it cannot reach a later process. */
     uint64_t *floors;
 };
 

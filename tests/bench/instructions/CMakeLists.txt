@@ -19,7 +19,7 @@ endif()
 # Folders that take no part in SET, GET or HSET are not optimised, which shortens the build.
 set(cold ${CORE_FILES})
 list(FILTER cold INCLUDE REGEX
-  "/(gossip|storage|config|quorum/(scan|notify|scrub|snapshot|transfer|anti_entropy|gc)|node/(cluster|identity)|cli/.*|redis/(rdb|info|script|command/admin|types/(generic|sort|stream|zset)))/[^/]*$")
+  "/(gossip|storage|config|quorum/(scrub|transfer|anti_entropy|gc)|keyspace/(scan|notify|snapshot|gc)|node/(cluster|identity)|cli/.*|redis/(rdb|info|script|command/admin|types/(generic|sort|stream|zset)))/[^/]*$")
 set_source_files_properties(${cold} ${store} PROPERTIES COMPILE_OPTIONS -O0)
 add_library(unsanitized_core STATIC ${CORE_FILES})
 target_compile_options(unsanitized_core PUBLIC -O2 -g0 -fno-sanitize=all -w)
