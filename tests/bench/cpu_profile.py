@@ -48,8 +48,8 @@ BY_FUNCTION = [
 ]
 BY_FILE = [
     ("Record cache and loads", r"quorum/vnode/(cache|store).c|node/io/disk.c"),
-    ("Transactions and data types", r"quorum/(txn|scheduler)/|redis/types/"),
-    ("Replication", r"quorum/|ring/"),
+    ("Transactions and data types", r"txn/|redis/types/"),
+    ("Replication", r"quorum/|keyspace/|ring/"),
     ("Peer messages", r"node/peer/|node/frames.c"),
     ("RESP and client sessions", r"redis/"),
     ("Event loop, other, and truncated stacks", r"node/|storage/"),
