@@ -29,6 +29,9 @@ endif()
 # Nodes of all architectures must compute the same results. On arm64, char is unsigned by default, and the
 # compiler fuses a multiplication with an addition, which skips one rounding.
 add_compile_options(-fsigned-char -ffp-contract=off)
+# With type-based alias analysis, GCC 12.2 miscompiles valid loops over the lists of base/list.h: it reads the head of
+# a list only once, although the loop removes the first item. commit_queue_begin_write is an example.
+add_compile_options(-fno-strict-aliasing)
 # gold links the many test programs faster. It is optional, because Debian 13 no longer installs it.
 # On arm64, its workaround for Cortex-A53 erratum 843419 aborts with some code layouts, so only x86-64 uses it.
 find_program(GOLD ${CMAKE_LIBRARY_ARCHITECTURE}-ld.gold)
