@@ -338,6 +338,9 @@ static void dispatch(struct node *node, const struct event *event)
     case EVENT_DISK_SCAN:
         on_scan(node, &event->disk_scan);
         return;
+    case EVENT_DISK_BLOCKED:
+        disk_space_on_blocked(&node->disk_space, event->disk_blocked.blocked);
+        return;
     case EVENT_DURABLE:
         snapshots_on_durable(&node->snapshots, event->durable.sequence);
         return;

@@ -35,13 +35,14 @@ struct rocks_counters {
 struct rocks {
     struct storage storage;
     struct rocks_db db;
-    pthread_rwlock_t db_lock; /* Reads and syncs share it, and rocks_reopen excludes them. */
+    pthread_rwlock_t db_lock; /* Reads, writes and syncs share it; rocks_reopen excludes them. */
     rocksdb_readoptions_t *read_all, *read_filling, *read_memory;
     atomic_uint disk_reads;
     rocksdb_writeoptions_t *write;
-    rocksdb_writebatch_t *batch; /* The open batch. Only the event loop uses it. */
-    const rocksdb_snapshot_t *snapshots[STORAGE_SNAPSHOTS_MAX]; /* By number - 1; NULL: none. */
-    bool has_large_values, writes_blobs;                        /* See rocks_allow_blobs. */
+    rocksdb_writebatch_t *batch; /* The open batch. One thread at a time uses it. */
+    const rocksdb_snapshot_t
+        *_Atomic snapshots[STORAGE_SNAPSHOTS_MAX]; /* By number - 1; NULL: none. */
+    atomic_bool has_large_values, writes_blobs;    /* See rocks_allow_blobs. */
     struct rocks_counters counters;
     struct rocks_failures failures;
     struct rocks_zeros zeros;
@@ -117,7 +118,11 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
 {
     struct rocks *rocks = rocks_of(storage);
 
-    pthread_rwlock_rdlock(&rocks->db_lock);
+    if (tier == STORAGE_TIER_ALL) {
+        pthread_rwlock_rdlock(&rocks->db_lock);
+    } else if (pthread_rwlock_tryrdlock(&rocks->db_lock) != 0) {
+        return ERR_WOULD_BLOCK; /* The store is being reopened. */
+    }
     enum err err = get_locked(rocks, family, key, tier, value);
     pthread_rwlock_unlock(&rocks->db_lock);
     return err;
@@ -166,17 +171,25 @@ static void put(struct storage *storage, enum storage_family family, struct byte
                 struct bytes value)
 {
     struct rocks *rocks = rocks_of(storage);
+
+    pthread_rwlock_rdlock(&rocks->db_lock);
     rocksdb_writebatch_put_cf(rocks->batch, rocks->db.families[family], (const char *)key.data,
                               key.size, (const char *)value.data, value.size);
+    pthread_rwlock_unlock(&rocks->db_lock);
     count(&rocks->counters.puts, 1);
-    rocks->has_large_values |= family == STORAGE_DATA && value.size >= ROCKS_BLOB_SIZE_MIN;
+    if (family == STORAGE_DATA && value.size >= ROCKS_BLOB_SIZE_MIN) {
+        rocks->has_large_values = true;
+    }
 }
 
 static void del(struct storage *storage, enum storage_family family, struct bytes key)
 {
     struct rocks *rocks = rocks_of(storage);
+
+    pthread_rwlock_rdlock(&rocks->db_lock);
     rocksdb_writebatch_delete_cf(rocks->batch, rocks->db.families[family], (const char *)key.data,
                                  key.size);
+    pthread_rwlock_unlock(&rocks->db_lock);
     count(&rocks->counters.deletes[family], 1);
 }
 
@@ -220,8 +233,10 @@ static enum err commit(struct storage *storage)
     if (rocksdb_writebatch_count(rocks->batch) == 0) {
         return OK;
     }
+    pthread_rwlock_rdlock(&rocks->db_lock);
     rocksdb_write(rocks->db.handle, rocks->write, rocks->batch, &status);
     enum err err = status == NULL ? OK : on_rejected_write(rocks, "write", status);
+    pthread_rwlock_unlock(&rocks->db_lock);
     if (err == ERR_CORRUPT) {
         return err;
     }
@@ -634,10 +649,8 @@ static const char *failure(struct storage *storage)
     return rocks_failure_message(&rocks_of(storage)->failures);
 }
 
-void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held)
+static void set_snapshot_locked(struct rocks *rocks, uint32_t number, bool is_held)
 {
-    struct rocks *rocks = rocks_of(storage);
-
     ASSERT(number - 1 < STORAGE_SNAPSHOTS_MAX);
     if (rocks->snapshots[number - 1] != NULL) {
         rocksdb_release_snapshot(rocks->db.handle, rocks->snapshots[number - 1]);
@@ -645,10 +658,19 @@ void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held)
     rocks->snapshots[number - 1] = is_held ? rocksdb_create_snapshot(rocks->db.handle) : NULL;
 }
 
+void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held)
+{
+    struct rocks *rocks = rocks_of(storage);
+
+    pthread_rwlock_rdlock(&rocks->db_lock);
+    set_snapshot_locked(rocks, number, is_held);
+    pthread_rwlock_unlock(&rocks->db_lock);
+}
+
 static void release_snapshots(struct storage *storage)
 {
     for (uint32_t number = 1; number <= STORAGE_SNAPSHOTS_MAX; number++) {
-        rocks_set_snapshot(storage, number, false);
+        set_snapshot_locked(rocks_of(storage), number, false);
     }
 }
 
@@ -743,6 +765,17 @@ static const struct storage_functions rocks_functions = {
     .close = rocks_close,
 };
 
+/* Without the preference, overlapping reads could keep a reopening waiting for ever. */
+static void init_lock(pthread_rwlock_t *lock)
+{
+    pthread_rwlockattr_t attributes;
+
+    pthread_rwlockattr_init(&attributes);
+    pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
+    pthread_rwlock_init(lock, &attributes);
+    pthread_rwlockattr_destroy(&attributes);
+}
+
 enum err rocks_open(const struct rocks_options *options, struct storage **out, struct buf *message)
 {
     struct rocks_db db;
@@ -756,7 +789,7 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     struct rocks *rocks = mem_alloc_zero(1, sizeof(*rocks));
     rocks->storage.functions = &rocks_functions;
     rocks->db = db;
-    pthread_rwlock_init(&rocks->db_lock, NULL);
+    init_lock(&rocks->db_lock);
     rocks->read_all = rocksdb_readoptions_create();
     rocks->read_filling = rocksdb_readoptions_create();
     rocks->read_memory = rocksdb_readoptions_create();

@@ -2,8 +2,8 @@
  *
  * A node has one database, with a column family per storage family and one write-ahead log (WAL),
  * so commits are atomic. A commit writes the batch to the operating system, and a sync calls
- * fdatasync on the WAL. Neither waits for the other, so a separate thread syncs while the event
- * loop writes. Each memtable starts a new WAL file, and the previous file is synced by the next
+ * fdatasync on the WAL. Neither waits for the other, so one thread can sync while another
+ * writes. Each memtable starts a new WAL file, and the previous file is synced by the next
  * sync or flush. After a power failure before then, point-in-time recovery continues into the new
  * file if the previous one ends at a record boundary.
  *
@@ -73,8 +73,9 @@ void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held);
 /* Return true if the store has outgrown the filters that its files hold, and needs rocks_reopen.
  * That would end its snapshots, so the limits are doubled while it has any. */
 bool rocks_needs_reopen(struct storage *storage);
-/* Sync the store, and reopen it with its filters in the block cache. Reads and syncs of other
- * threads wait meanwhile, and nothing else may use the store. The WAL is replayed, so flush first.
+/* Sync the store, and reopen it with its filters in the block cache. Reads, writes and syncs of
+ * other threads wait meanwhile, except that reads from memory miss. Nothing else may use the store.
+ * The WAL is replayed, so flush first.
  * The open batch is kept, but scans of earlier snapshots fail with ERR_IO. A failure ends the
  * process through the store's watcher. */
 void rocks_reopen(struct storage *storage);
@@ -91,8 +92,8 @@ void rocks_on_rewritten(struct storage *storage);
 /* Enable or disable automatic compaction. Running compactions finish. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_set_compaction(struct storage *storage, bool on);
 /* Keep large values in blob files (rocks_blobs.h) until the store is closed. The change delays
- * commits, so it is made only once a large value has been put. Call this periodically from the
- * event loop. The next sync reports a failure. */
+ * commits, so it is made only once a large value has been put. Call this periodically. The
+ * next sync reports a failure. */
 void rocks_allow_blobs(struct storage *storage);
 /* Flush all memtables to table files and wait. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_flush(struct storage *storage);

@@ -21,7 +21,7 @@ enum {
     MEGABYTE = 1 << 20,
     RECOVERY_POINT_IN_TIME = 2, /* rocksdb::WALRecoveryMode. */
     CHECKSUM_XXH3 = 4,          /* rocksdb::ChecksumType. */
-    INFO_LOG_WARN = 2,          /* rocksdb::InfoLogLevel. */
+    INFO_LOG_ERROR = 3,         /* rocksdb::InfoLogLevel. */
     TABLE_FORMAT = 5,           /* The latest that RocksDB 7.8 reads, so that stores can move. */
     BLOOM_BITS_PER_KEY = 12, /* A lookup tests a dozen files, and each errs for one key in 250. */
     METADATA_BLOCK_SIZE = 16 * 1024,
@@ -311,7 +311,11 @@ static void set_process_wide(rocksdb_options_t *db, const struct rocks_options *
     /* Only one thread writes, and the insert hint requires this setting. */
     rocksdb_options_set_allow_concurrent_memtable_write(db, 0);
     rocksdb_options_set_skip_stats_update_on_db_open(db, 1);
-    rocksdb_options_set_info_log_level(db, INFO_LOG_WARN);
+    /* Even a read from memory sometimes takes RocksDB's mutex, so nothing may wait for the disk
+     * while it holds that. RocksDB would hold it to log the warning that a hung disk causes, and to
+     * search the directory periodically for leftover files. It also searches at each opening. */
+    rocksdb_options_set_info_log_level(db, INFO_LOG_ERROR);
+    rocksdb_options_set_delete_obsolete_files_period_micros(db, INT64_MAX);
     rocksdb_options_set_keep_log_file_num(db, 2);
     rocksdb_options_set_max_log_file_size(db, MEGABYTE);
     rocksdb_options_set_max_manifest_file_size(db, 16 * MEGABYTE);

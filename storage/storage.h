@@ -3,8 +3,8 @@
  *
  * storage/rocks.h implements the interface on RocksDB, and tests/lib/fakes/memory.h in memory.
  *
- * Threads: only the event loop calls put, delete and commit. Any thread may call get, scan and
- * sync.
+ * Threads: one thread at a time calls put, delete and commit. Any thread may call get, scan and
+ * sync. Every call may wait for the disk, except a get from STORAGE_TIER_MEMORY.
  *
  * Durability: a commit is atomic, and visible to every get and scan that starts after it returns.
  * It is durable once a sync that started after it returns OK. A killed process loses no commit. A
@@ -138,7 +138,7 @@ void storage_put(struct storage *storage, enum storage_family family, struct byt
                  struct bytes value);
 /* Add a delete to the open batch, copying `key`. The key need not exist. */
 void storage_delete(struct storage *storage, enum storage_family family, struct bytes key);
-/* Write the open batch atomically, without waiting for the disk. Return OK, ERR_IO or ERR_CORRUPT.
+/* Write the open batch atomically, without syncing it. Return OK, ERR_IO or ERR_CORRUPT.
  * The latter means that a compaction has met a corrupt file. Nothing is written then, and the batch
  * stays open, to be committed after rocks_reopen_corrupt. */
 MUST_CHECK enum err storage_commit(struct storage *storage);

@@ -82,6 +82,25 @@ static void update_stall(struct disk_space_monitor *disk, enum disk_space level)
     }
 }
 
+static void apply_stall(const struct disk_space_monitor *disk)
+{
+    keyspace_set_write_stall(disk->env->keyspace, disk->stops_writes || disk->is_blocked
+                                                      ? WRITE_STALL_STOPPED
+                                                      : disk->stall);
+}
+
+void disk_space_on_blocked(struct disk_space_monitor *disk, bool is_blocked)
+{
+    disk->is_blocked = is_blocked;
+    apply_stall(disk);
+    node_env_mark(disk->env, DIRTY_VIEW);
+    if (is_blocked) {
+        node_env_log(disk->env, LOG_WARNING,
+                     "write stall: the disk does not keep up, so writes are refused with -BUSY "
+                     "until it has caught up");
+    }
+}
+
 void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes)
 {
     struct node_env *env = disk->env;
@@ -91,7 +110,8 @@ void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes)
 
     keyspace_set_disk_free(env->keyspace, env->now, env->shell.disk_free_bytes);
     update_stall(disk, MAX(level, disk->level));
-    keyspace_set_write_stall(env->keyspace, stops_writes ? WRITE_STALL_STOPPED : disk->stall);
+    disk->stops_writes = stops_writes;
+    apply_stall(disk);
     if (level == DISK_SPACE_LOW && disk->level == DISK_SPACE_OK &&
         keyspace_expects_space(env->keyspace)) {
         return; /* The writers of caches wait, and the writes in flight must not fail. */

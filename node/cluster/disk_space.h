@@ -11,7 +11,8 @@
  * keeps it from flapping. Every control frame reports the level to the peers.
  *
  * Compactions grow while they are behind, and can outgrow the reserve. Writes therefore also stall
- * while the largest one would leave less than half of the reserve. */
+ * while the largest one would leave less than half of the reserve, and while the queue of unwritten
+ * commits is full (node/env/commit_queue.h). */
 #pragma once
 
 #include "node/peer/link.h"
@@ -24,7 +25,9 @@ struct disk_space_monitor {
 
     enum disk_space level;
     uint64_t worsened_ns;   /* When the level last became worse. */
-    enum write_stall stall; /* The current write stall. */
+    enum write_stall stall; /* The write stall of the store. */
+    bool stops_writes;      /* See disk_space_on_stats. */
+    bool is_blocked;        /* The queue of commits is full. */
 };
 
 /* Return the level for `free_bytes` of free space, given the previous level. Pure. */
@@ -37,6 +40,8 @@ enum write_stall disk_space_stall(const struct storage_stats *storage, enum disk
 /* Update the level and the write stall from new shell statistics, and notify the peers. With
  * `stops_writes`, the replicas of this node take no writes, whatever the state of compaction. */
 void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes);
+/* Handle EVENT_DISK_BLOCKED: refuse all writes while `is_blocked`. */
+void disk_space_on_blocked(struct disk_space_monitor *disk, bool is_blocked);
 /* Pass a member's reported level to the keyspace, and log if it differs from `previous`. */
 void disk_space_on_peer(struct disk_space_monitor *disk, uint16_t member, enum disk_space previous);
 /* Return the level of a member, which may be this node. */

@@ -349,24 +349,27 @@ void durability_on_unreadable_log(struct durability *durability)
     durability->is_log_unreadable = true;
 }
 
+static bool store_ends_with(const struct durability *durability, struct commit_id id)
+{
+    bool same = id.commit == durability->store.commit && id.hash == durability->store.hash;
+
+    return id.commit != 0 && (same || MUTANT(shared_marker_ignored));
+}
+
 bool durability_lost_nothing(const struct durability *durability)
 {
-    const struct last_commit *previous = &durability->previous;
-    bool same =
-        previous->commit == durability->store.commit && previous->hash == durability->store.hash;
-
-    return previous->commit != 0 && (same || MUTANT(shared_marker_ignored));
+    return store_ends_with(durability, durability->previous.closed);
 }
 
 /* Return true if the previous process acknowledged unsynced commits, and nothing proves that they
- * have all reached the store. A process can die between a commit and its note in shared memory. */
+ * have all reached the store. A process can die between a write and its note in shared memory. */
 static bool may_lack_unsynced_commits(const struct durability *durability)
 {
-    uint64_t noted = durability->previous.commit;
+    const struct commit_id written = durability->previous.written;
 
     return durability->has_found && durability->found.unsynced && durability->store.bootstrapped &&
-           !durability_lost_nothing(durability) &&
-           (noted == 0 || durability->store.commit <= noted);
+           !store_ends_with(durability, written) &&
+           (written.commit == 0 || durability->store.commit <= written.commit);
 }
 
 /* Complete `store` with the loaded identity. */

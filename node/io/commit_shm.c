@@ -8,8 +8,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* Version 2.2 wrote each commit as it closed it, and knows only the first two fields. If it has
+ * used the page last, `written` is therefore outdated, and `closed` has passed `known_commit`. */
 struct shm_record {
-    _Atomic uint64_t commit, hash;
+    struct shm_id {
+        _Atomic uint64_t commit, hash;
+    } closed, written;
+    _Atomic uint64_t known_commit;
 };
 
 struct commit_shm {
@@ -36,6 +41,19 @@ static struct shm_record *map_record(const char *name)
     return record == MAP_FAILED ? NULL : record;
 }
 
+static struct commit_id load_id(const struct shm_id *from)
+{
+    return (struct commit_id){atomic_load(&from->commit), atomic_load(&from->hash)};
+}
+
+/* A process that is killed between the two stores leaves an id that matches no store. That is safe,
+ * because it only makes the next process more careful. */
+static void store_id(struct shm_id *to, struct commit_id id)
+{
+    atomic_store_explicit(&to->commit, id.commit, memory_order_release);
+    atomic_store_explicit(&to->hash, id.hash, memory_order_release);
+}
+
 struct commit_shm *commit_shm_open(const char *directory, struct last_commit *found)
 {
     struct stat status;
@@ -51,18 +69,28 @@ struct commit_shm *commit_shm_open(const char *directory, struct last_commit *fo
     if (record == NULL) {
         return NULL;
     }
-    *found = (struct last_commit){atomic_load(&record->commit), atomic_load(&record->hash)};
+    if (atomic_load(&record->closed.commit) > atomic_load(&record->known_commit)) {
+        store_id(&record->written, load_id(&record->closed));
+    }
+    *found = (struct last_commit){load_id(&record->closed), load_id(&record->written)};
     struct commit_shm *page = mem_alloc_zero(1, sizeof(*page));
     page->record = record;
     memcpy(page->name, name, sizeof(name));
     return page;
 }
 
-void commit_shm_write(struct commit_shm *page, uint64_t commit, uint64_t hash)
+void commit_shm_note_closed(struct commit_shm *page, struct commit_id id)
 {
-    if (page != NULL) { /* A half-written record matches no store, which is safe. */
-        atomic_store_explicit(&page->record->commit, commit, memory_order_release);
-        atomic_store_explicit(&page->record->hash, hash, memory_order_release);
+    if (page != NULL) {
+        atomic_store_explicit(&page->record->known_commit, id.commit, memory_order_release);
+        store_id(&page->record->closed, id);
+    }
+}
+
+void commit_shm_note_written(struct commit_shm *page, struct commit_id id)
+{
+    if (page != NULL) {
+        store_id(&page->record->written, id);
     }
 }
 

@@ -247,7 +247,8 @@ static bool start_needed(struct compactor *compactor, uint64_t *shrinkage)
 }
 
 /* Take the next step towards reopening the store: end the running plan, flush, or reopen. The
- * reopening blocks the event loop, and the flush leaves it only one tick's writes to replay. */
+ * reopening holds up all reads and writes, and the flush leaves it only one tick's writes to
+ * replay. */
 static void advance_reopening(struct compactor *compactor, bool has_flushed)
 {
     if (compactor->is_running) {

@@ -7,7 +7,8 @@
  * the writes.
  *
  * A store that has outgrown its filters (storage/rocks_filters.h) is reopened here, between two
- * plans, and then rewritten. Only the event loop calls these functions. */
+ * plans, and then rewritten. These functions may wait for the disk, and one thread at a time calls
+ * them (upkeep.h). */
 #pragma once
 
 #include "redis/host/process.h"

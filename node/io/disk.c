@@ -5,9 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/mutant.h"
 #include "base/time_units.h"
 #include "node/io/ballast.h"
+#include "node/io/memory_budget.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "storage/rocks.h"
@@ -20,7 +20,9 @@ enum {
     READ_MEMORY_DIVISOR = 16, /* The part of memory-bytes for the records of running reads. */
     READ_NS_WEIGHT = 8,       /* A task contributes 1/8 to the moving average of the read time. */
     COLD_READS = 16,          /* See tries_memory. */
-    PROBE_IDLE_MS = 500,      /* A sync thread that has been idle for this long tests the disk. */
+    PROBE_IDLE_MS = 500,      /* After so long without a sync, a thread tests the disk. */
+    LATE_MS = 100,            /* See tries_memory. */
+    OTHER_WORKERS = 2,        /* Of libuv's pool, for upkeep.h and trace_file.h. */
 };
 
 #define LARGEST_RECORD BYTES_LITERAL("largest-record")
@@ -42,6 +44,7 @@ struct disk_task {
     size_t reads_count, reads_max;
     uint64_t took_ns;
     struct storage_range range;
+    struct commit_position position; /* A scan begins once this is written. */
     struct arena arena;
     struct storage_entry *entries;
     size_t entries_count;
@@ -68,7 +71,6 @@ static void commit_or_die(struct disk *disk)
     if (err != OK) {
         die(disk, "a write to");
     }
-    disk->is_batch_open = false;
 }
 
 static void sync_or_die(struct disk *disk)
@@ -147,8 +149,8 @@ static void store_largest_size(struct disk *disk, struct bytes key, size_t size)
     if (size > disk->stored_largest_size && (key.data[0] & KEY_PAYLOAD_BIT) == 0) {
         disk->stored_largest_size = size;
         be32_set(value, (uint32_t)size);
-        storage_put(disk->storage, STORAGE_META, LARGEST_RECORD,
-                    (struct bytes){value, sizeof(value)});
+        commit_queue_put(&disk->queue, STORAGE_META, LARGEST_RECORD,
+                         &(struct bytes){value, sizeof(value)});
     }
 }
 
@@ -162,184 +164,241 @@ static size_t assumed_size(const struct disk *disk)
     return disk->largest_size;
 }
 
-/* --- The open batch --------------------------------------------------------------------------- */
+/* --- The threads ------------------------------------------------------------------------------ */
 
-void disk_put(struct disk *disk, const struct effect_disk_put *effect)
+static bool is_sync_due(const struct disk *disk)
 {
-    disk->is_batch_open = true;
-    if (effect->family == STORAGE_DATA) {
-        store_largest_size(disk, effect->key, effect->value.size);
-        if (effect->value.size >= ROCKS_BLOB_SIZE_MIN) {
-            disk->unsynced_large_bytes += effect->value.size;
-        }
-    }
-    storage_put(disk->storage, effect->family, effect->key, effect->value);
+    return !disk->is_syncing && commit_queue_is_sync_due(&disk->queue);
 }
 
-void disk_delete(struct disk *disk, enum storage_family family, struct bytes key)
+/* Release the mutex, and wake a thread if there is work that none has taken. */
+static void unlock_and_wake(struct disk *disk)
 {
-    disk->is_batch_open = true;
-    storage_delete(disk->storage, family, key);
-}
+    bool has_work = commit_queue_is_write_due(&disk->queue) || is_sync_due(disk);
 
-static void scan_start(struct disk_task *task);
-static void run_waiting_tasks(struct disk *disk);
-
-static void request_sync(struct disk *disk)
-{
-    uv_mutex_lock(&disk->mutex);
-    disk->wanted = disk->committed;
-    disk->wanted_marker = disk->commit_marker;
-    uv_cond_signal(&disk->wake_thread);
     uv_mutex_unlock(&disk->mutex);
-}
-
-/* Commit, and log if that was slow. A commit blocks only if the disk hangs or is frozen. */
-static void commit_timed(struct disk *disk)
-{
-    uint64_t began_ns = uv_hrtime();
-
-    commit_or_die(disk);
-    uint64_t took_ms = (uv_hrtime() - began_ns) / NS_PER_MS;
-    if (took_ms >= DISK_SLOW_MS) {
-        log_line(disk->log, LOG_WARNING,
-                 "a write to %s took %llu ms, during which this node served no requests: check the "
-                 "disk (dmesg, iostat) and anything that freezes it (snapshots, backups)",
-                 disk->options->data_dir, (unsigned long long)took_ms);
+    if (has_work) {
+        uv_cond_signal(&disk->wake_thread);
     }
 }
 
-void disk_commit(struct disk *disk, const struct effect_disk_commit *effect)
+static void store_change(void *storage, enum storage_family family, struct bytes key,
+                         const struct bytes *value)
 {
-    const struct commit_marker *commit_marker = effect->commit_marker;
-    uint64_t sequence = effect->sequence;
-    /* The marker must say that commits are acknowledged unsynced before the first one is. */
-    bool must_sync = disk->options->sync == SYNC_ALWAYS || effect->must_sync || disk->reported == 0;
-
-    ASSERT(sequence > disk->committed);
-    bool was_written = disk->is_batch_open;
-    commit_timed(disk);
-    commit_shm_write(disk->shm, sequence, commit_marker->hash);
-    bool all_reported = disk->reported == disk->committed;
-    disk->committed = sequence;
-    disk->commit_marker = *commit_marker;
-    while (!list_empty(&disk->scans_waiting)) {
-        struct disk_task *task = CONTAINER_OF(disk->scans_waiting.next, struct disk_task, link);
-        list_remove(&task->link);
-        scan_start(task);
-    }
-    if (effect->is_deferred) {
-        return;
-    }
-    disk->awaited = sequence;
-    if (must_sync && (was_written || !all_reported) && !MUTANT(disk_ack_unsynced)) {
-        disk->required = sequence;
-        request_sync(disk);
-    } else if (all_reported || MUTANT(disk_ack_unsynced)) {
-        disk->reported = sequence;
-        loop_defer_event(disk->loop, EVENT_DURABLE, 1)->event.durable.sequence = sequence;
+    if (value != NULL) {
+        storage_put(storage, family, key, *value);
+    } else {
+        storage_delete(storage, family, key);
     }
 }
 
-static void on_interval(uv_timer_t *handle)
+/* The mutex is held before and after each of the following functions, but not during their I/O. */
+
+static void wake_loop(struct disk *disk)
 {
-    struct disk *disk = handle->data;
-
-    request_sync(disk);
-}
-
-static void on_synced(void *context)
-{
-    struct disk *disk = context;
-
+    uv_mutex_unlock(&disk->mutex); /* The woken loop may preempt this thread. */
+    wake_send(&disk->wake_loop);
     uv_mutex_lock(&disk->mutex);
-    uint64_t synced = disk->synced;
-    uv_mutex_unlock(&disk->mutex);
-    disk->unsynced_large_bytes = 0;
-    run_waiting_tasks(disk);
-    uint64_t durable = synced >= disk->required ? MAX(disk->awaited, synced) : synced;
-    if (durable > disk->reported) {
-        disk->reported = durable;
-        struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = durable}};
-        loop_event(disk->loop, &event);
+}
+
+static void write_commits(struct disk *disk)
+{
+    struct commit_write write;
+
+    commit_queue_begin_write(&disk->queue, &write);
+    disk->write_ns = uv_hrtime();
+    unlock_and_wake(disk);
+    if (write.snapshot.number != 0) {
+        rocks_set_snapshot(disk->storage, write.snapshot.number, write.snapshot.is_held);
+    } else {
+        commit_write_visit(&write, store_change, disk->storage);
+        commit_or_die(disk);
+        commit_shm_note_written(disk->shm, (struct commit_id){write.sequence, write.marker.hash});
+    }
+    commit_write_release(&write);
+    uv_mutex_lock(&disk->mutex);
+    uv_cond_signal(&disk->on_written);
+    if (commit_queue_end_write(&disk->queue, &write)) {
+        wake_loop(disk);
     }
 }
 
-/* --- The sync thread -------------------------------------------------------------------------- */
-
-/* Release the mutex for an operation that may hang. */
-static void begin_operation(struct disk *disk)
+static void begin_sync(struct disk *disk)
 {
-    disk->is_busy = true;
-    disk->busy_ns = uv_hrtime();
+    ASSERT(!disk->is_syncing);
+    disk->is_syncing = true;
+    disk->sync_ns = uv_hrtime();
     disk->wants_probe = false;
-    uv_mutex_unlock(&disk->mutex);
+    unlock_and_wake(disk);
 }
 
-static void end_operation(struct disk *disk)
+static void end_sync(struct disk *disk)
 {
     uv_mutex_lock(&disk->mutex);
-    disk->is_busy = false;
+    disk->is_syncing = false;
+}
+
+static void sync_commits(struct disk *disk)
+{
+    const struct commit_marker commit_marker = commit_queue_begin_sync(&disk->queue);
+
+    begin_sync(disk);
+    uint64_t began_ns = uv_hrtime();
+    sync_or_die(disk);
+    uint64_t took_us = (uv_hrtime() - began_ns) / 1000;
+    marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
+    marker_sync_if_due(disk);
+    end_sync(disk);
+    commit_queue_end_sync(&disk->queue);
+    disk->synced_marker = commit_marker;
+    duration_histogram_add(&disk->fsyncs, took_us);
+    wake_loop(disk);
 }
 
 /* Store the marker of the last sync again. The sync of a clean file might not reach the device. */
 static void probe(struct disk *disk)
 {
-    struct commit_marker commit_marker = disk->wanted_marker;
+    const struct commit_marker commit_marker = disk->synced_marker;
 
-    ASSERT(disk->wanted == disk->synced);
-    begin_operation(disk);
+    begin_sync(disk);
     marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
     marker_or_die(disk, commit_marker_sync(disk->commit_marker_file, uv_hrtime()));
-    end_operation(disk);
+    end_sync(disk);
 }
 
-/* Wait for a sync request, and sync the commit marker when it is due. The mutex is held. */
+/* Wait for work, and sync the commit marker when it is due. */
 static void wait_for_work(struct disk *disk)
 {
-    uint64_t due_ns = marker_due_ns(disk);
+    uint64_t due_ns = disk->is_syncing ? UINT64_MAX : marker_due_ns(disk);
 
-    if (disk->wants_probe) {
+    if (disk->wants_probe && !disk->is_syncing) {
         probe(disk);
     } else if (due_ns == UINT64_MAX) {
         uv_cond_wait(&disk->wake_thread, &disk->mutex);
     } else if (due_ns > 0) {
         (void)uv_cond_timedwait(&disk->wake_thread, &disk->mutex, due_ns);
     } else {
-        begin_operation(disk);
+        begin_sync(disk);
         marker_sync_if_due(disk);
-        end_operation(disk);
+        end_sync(disk);
     }
 }
 
-static void sync_main(void *context)
+/* A thread syncs what it has just written, so one commit wakes only one thread. */
+static void thread_main(void *context)
 {
     struct disk *disk = context;
 
     uv_mutex_lock(&disk->mutex);
-    for (;;) {
-        while (disk->wanted == disk->synced && !disk->is_stopping) {
+    while (!disk->is_stopping) {
+        bool writes = commit_queue_is_write_due(&disk->queue);
+
+        if (writes) {
+            write_commits(disk);
+        }
+        if (is_sync_due(disk)) {
+            sync_commits(disk);
+        } else if (!writes) {
             wait_for_work(disk);
         }
-        if (disk->wanted == disk->synced) {
-            break;
+    }
+    uv_mutex_unlock(&disk->mutex);
+}
+
+/* --- Commits ---------------------------------------------------------------------------------- */
+
+void disk_put(struct disk *disk, const struct effect_disk_put *effect)
+{
+    if (effect->family == STORAGE_DATA) {
+        store_largest_size(disk, effect->key, effect->value.size);
+        if (effect->value.size >= ROCKS_BLOB_SIZE_MIN) {
+            disk->unsynced_large_bytes += effect->value.size;
         }
-        uint64_t target = disk->wanted;
-        struct commit_marker commit_marker = disk->wanted_marker;
-        begin_operation(disk);
-        uint64_t began_ns = uv_hrtime();
-        sync_or_die(disk);
-        uint64_t took_us = (uv_hrtime() - began_ns) / 1000;
-        marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
-        marker_sync_if_due(disk);
-        end_operation(disk);
-        disk->synced = target;
-        duration_histogram_add(&disk->fsyncs, took_us);
-        if (!disk->is_stopping) { /* Unlock first: the woken loop may preempt this thread. */
-            uv_mutex_unlock(&disk->mutex);
-            wake_send(&disk->wake_loop);
-            uv_mutex_lock(&disk->mutex);
-        }
+    }
+    commit_queue_put(&disk->queue, effect->family, effect->key, &effect->value);
+}
+
+void disk_delete(struct disk *disk, enum storage_family family, struct bytes key)
+{
+    commit_queue_put(&disk->queue, family, key, NULL);
+}
+
+/* Tell the core if the queue has become full, or has room again. The mutex is held. */
+static void report_full(struct disk *disk)
+{
+    if (commit_queue_update_full(&disk->queue)) {
+        loop_defer_event(disk->loop, EVENT_DISK_BLOCKED, 1)->event.disk_blocked.blocked =
+            disk->queue.is_full;
+    }
+}
+
+void disk_commit(struct disk *disk, const struct effect_disk_commit *effect)
+{
+    commit_shm_note_closed(disk->shm,
+                           (struct commit_id){effect->sequence, effect->commit_marker->hash});
+    uv_mutex_lock(&disk->mutex);
+    commit_queue_close(&disk->queue, effect);
+    report_full(disk);
+    unlock_and_wake(disk);
+}
+
+void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect)
+{
+    uv_mutex_lock(&disk->mutex);
+    commit_queue_snapshot(&disk->queue, effect);
+    unlock_and_wake(disk);
+}
+
+static void on_interval(uv_timer_t *handle)
+{
+    struct disk *disk = handle->data;
+
+    uv_mutex_lock(&disk->mutex);
+    commit_queue_request_sync(&disk->queue);
+    unlock_and_wake(disk);
+}
+
+static void start_scans(struct disk *disk, struct commit_position written);
+static void run_waiting_tasks(struct disk *disk);
+
+/* A thread has ended a sync, or a write that the loop waits for. */
+static void on_progress(void *context)
+{
+    struct disk *disk = context;
+
+    uv_mutex_lock(&disk->mutex);
+    const struct commit_position written = disk->queue.written;
+    uint64_t synced = disk->queue.synced;
+    uint64_t durable = commit_queue_take_report(&disk->queue);
+    report_full(disk);
+    uv_mutex_unlock(&disk->mutex);
+    if (synced > disk->synced) {
+        disk->synced = synced;
+        disk->unsynced_large_bytes = 0;
+    }
+    run_waiting_tasks(disk);
+    start_scans(disk, written);
+    if (durable != 0) {
+        struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = durable}};
+        loop_event(disk->loop, &event);
+    }
+}
+
+uint64_t disk_unwritten_bytes(struct disk *disk)
+{
+    uv_mutex_lock(&disk->mutex);
+    uint64_t bytes = commit_queue_bytes(&disk->queue);
+    uv_mutex_unlock(&disk->mutex);
+    return bytes;
+}
+
+void disk_wait_written(struct disk *disk)
+{
+    uv_mutex_lock(&disk->mutex);
+    (void)commit_queue_await(&disk->queue);
+    uv_cond_signal(&disk->wake_thread);
+    while (!commit_position_is_reached(disk->queue.closed, disk->queue.written)) {
+        uv_cond_wait(&disk->on_written, &disk->mutex);
     }
     uv_mutex_unlock(&disk->mutex);
 }
@@ -375,7 +434,7 @@ static size_t reads_at_once(const struct disk *disk)
 
 static bool may_run_task(const struct disk *disk)
 {
-    if (disk->required > disk->reported &&
+    if (disk->queue.required > disk->synced && /* Only the loop changes `required`. */
         disk->unsynced_large_bytes > disk->options->memory_bytes / READ_MEMORY_DIVISOR) {
         return false;
     }
@@ -524,11 +583,12 @@ static bool is_fast(const struct disk *disk)
 }
 
 /* A failed lookup in memory costs half a read. It is left out if a task is needed anyway and the
- * disk is fast. After COLD_READS failures in a row, only one read in as many tries it. */
+ * disk is fast. After COLD_READS failures in a row, only one read in as many tries it. While the
+ * disk is late by LATE_MS, a task may never end, so every read tries it. */
 static bool tries_memory(const struct disk *disk)
 {
-    return (disk->misses == NULL || !is_fast(disk)) &&
-           (disk->cold_count < COLD_READS || disk->cold_count % COLD_READS == 0);
+    return disk->is_late || ((disk->misses == NULL || !is_fast(disk)) &&
+                             (disk->cold_count < COLD_READS || disk->cold_count % COLD_READS == 0));
 }
 
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key)
@@ -572,9 +632,17 @@ static void scan_done(uv_work_t *work, int status)
     task_free(task);
 }
 
-static void scan_start(struct disk_task *task)
+/* Start the scans that have waited for the store to reach `written`. */
+static void start_scans(struct disk *disk, struct commit_position written)
 {
-    task_start(task, scan_work, scan_done);
+    LIST_FOR_SAFE (item, after, &disk->scans_waiting) {
+        struct disk_task *task = CONTAINER_OF(item, struct disk_task, link);
+        if (!commit_position_is_reached(task->position, written)) {
+            break; /* The later scans wait for at least as much. */
+        }
+        list_remove(&task->link);
+        task_start(task, scan_work, scan_done);
+    }
 }
 
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range)
@@ -585,21 +653,12 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
     task->range.from = arena_copy_bytes(&task->arena, range->from);
     task->range.to = arena_copy_bytes(&task->arena, range->to);
     task->range.prefixes = arena_copy_bytes(&task->arena, range->prefixes);
-    if (disk->is_batch_open) {
-        list_push_back(&disk->scans_waiting, &task->link);
-    } else {
-        scan_start(task);
-    }
-}
-
-void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect)
-{
-    rocks_set_snapshot(disk->storage, effect->number, effect->is_held);
-}
-
-void disk_stats(struct disk *disk, struct storage_stats *stats)
-{
-    storage_stats(disk->storage, stats);
+    list_push_back(&disk->scans_waiting, &task->link);
+    uv_mutex_lock(&disk->mutex);
+    task->position = commit_queue_await(&disk->queue);
+    const struct commit_position written = disk->queue.written;
+    unlock_and_wake(disk);
+    start_scans(disk, written);
 }
 
 struct duration_histogram disk_fsyncs(struct disk *disk)
@@ -641,13 +700,17 @@ uint64_t disk_watch(struct disk *disk)
         }
     }
     uv_mutex_lock(&disk->mutex);
-    if (disk->is_busy) {
-        oldest_ns = MIN(oldest_ns, disk->busy_ns);
-    } else if (disk->synced > 0 && now_ns >= disk->busy_ns + PROBE_IDLE_MS * NS_PER_MS) {
+    if (disk->queue.is_writing) {
+        oldest_ns = MIN(oldest_ns, disk->write_ns);
+    }
+    if (disk->is_syncing) {
+        oldest_ns = MIN(oldest_ns, disk->sync_ns);
+    } else if (disk->synced > 0 && now_ns >= disk->sync_ns + PROBE_IDLE_MS * NS_PER_MS) {
         disk->wants_probe = true;
         uv_cond_signal(&disk->wake_thread);
     }
     uv_mutex_unlock(&disk->mutex);
+    disk->is_late = now_ns - oldest_ns >= LATE_MS * NS_PER_MS;
     return (now_ns - oldest_ns) / NS_PER_MS;
 }
 
@@ -662,7 +725,7 @@ void disk_size_thread_pool(void)
 {
     char threads[16];
 
-    (void)snprintf(threads, sizeof(threads), "%d", DISK_RUNNING_MAX);
+    (void)snprintf(threads, sizeof(threads), "%d", DISK_RUNNING_MAX + OTHER_WORKERS);
     int result = setenv("UV_THREADPOOL_SIZE", threads, 0 /* overwrite */);
     MAYBE(result != 0);
 }
@@ -673,15 +736,18 @@ void disk_attach(struct disk *disk, struct storage *storage,
     disk->shm = shm;
     disk->commit_marker_file = commit_marker_file;
     disk->storage = storage;
-    disk->is_batch_open = disk->is_stopping = disk->wants_probe = false;
+    disk->is_stopping = disk->wants_probe = false;
     disk->compactions_failed = 0;
-    disk->committed = disk->reported = disk->required = disk->wanted = disk->synced = 0;
-    disk->awaited = 0;
+    disk->synced = 0;
+    commit_queue_init(&disk->queue, disk->options->sync, memory_budget_queue_bytes(disk->options));
     load_largest_size(disk);
     uv_mutex_init(&disk->mutex);
     uv_cond_init(&disk->wake_thread);
-    int result = uv_thread_create(&disk->thread, sync_main, disk);
-    ASSERT(result == 0);
+    uv_cond_init(&disk->on_written);
+    for (size_t i = 0; i < DISK_THREADS; i++) {
+        int result = uv_thread_create(&disk->threads[i], thread_main, disk);
+        ASSERT(result == 0);
+    }
 }
 
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
@@ -696,7 +762,7 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
     list_init(&disk->scans_waiting);
     list_init(&disk->tasks_waiting);
     list_init(&disk->tasks_running);
-    wake_init(&disk->wake_loop, &loop->uv, on_synced, disk);
+    wake_init(&disk->wake_loop, &loop->uv, on_progress, disk);
     uv_timer_init(&loop->uv, &disk->interval);
     disk->interval.data = disk;
     if (options->sync == SYNC_INTERVAL) {
@@ -714,19 +780,24 @@ void disk_detach(struct disk *disk)
         list_remove(&task->link);
         task_free(task);
     }
+    disk_wait_written(disk);
     uv_mutex_lock(&disk->mutex);
     disk->is_stopping = true;
-    uv_cond_signal(&disk->wake_thread);
+    uv_cond_broadcast(&disk->wake_thread);
     uv_mutex_unlock(&disk->mutex);
-    uv_thread_join(&disk->thread);
-    commit_or_die(disk);
+    for (size_t i = 0; i < DISK_THREADS; i++) {
+        uv_thread_join(&disk->threads[i]);
+    }
     sync_or_die(disk);
-    if (disk->committed > 0) {
-        disk->commit_marker.unsynced = false;
-        marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &disk->commit_marker));
+    if (disk->queue.written.sequence > 0) {
+        struct commit_marker commit_marker = disk->queue.written_marker;
+        commit_marker.unsynced = false;
+        marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
         marker_or_die(disk, commit_marker_sync(disk->commit_marker_file, uv_hrtime()));
     }
     storage_close(disk->storage);
+    commit_queue_release(&disk->queue);
+    uv_cond_destroy(&disk->on_written);
     uv_cond_destroy(&disk->wake_thread);
     uv_mutex_destroy(&disk->mutex);
 }

@@ -1,27 +1,31 @@
 /* node/io/disk.h - executes the disk effects: write batches, group commit, reads and scans.
  *
- * Puts, deletes and commits run in the event loop. A sync thread makes all commits since its
- * previous sync durable at once (group commit):
+ * The event loop never waits for the disk. It copies the core's writes into a queue of commits
+ * (node/env/commit_queue.h), which two threads serve. Whichever is free writes the queued commits
+ * to the store, and then syncs all that are written (group commit):
  *
- *     loop         put put commit 7 | put commit 8 | put commit 9 |  DURABLE 7     DURABLE 9
- *     sync thread                   [ sync covers 7             ] [ covers 8 and 9 ]
+ *     loop     put put commit 7 | put commit 8 | put commit 9 | DURABLE 7               DURABLE 9
+ *     thread                    [ write 7 ][ sync           ][ write 8 and 9 ][ sync ]
  *
- * After each sync, and before EVENT_DURABLE, the thread writes the commit marker. It syncs the
- * marker within commit-marker-sync-ms.
+ * The second thread writes beside a running sync, if something cannot wait for its end. After each
+ * sync, and before EVENT_DURABLE, the thread writes the commit marker. It syncs the marker within
+ * commit-marker-sync-ms.
  *
  * With `sync = interval` or `sync = os`, a commit without `must_sync` needs no sync of its own. It
- * is reported as soon as all earlier commits are. In every mode, a deferred commit starts no sync,
- * and is reported only after one. The next other commit must have `must_sync`.
+ * is reported once it is written and all earlier commits are reported. In every mode, a deferred
+ * commit starts no sync, and is reported only after one. The next other commit must have
+ * `must_sync`. While the queue is full, EVENT_DISK_BLOCKED tells the core to refuse writes.
  *
- * The loop never waits for the disk to read. Scans and the reads that miss the store's caches go to
- * libuv's thread pool. The reads of one loop iteration share a task, because a task costs more than
- * a read from the page cache. A task reads its keys one after another, so the slower the disk, the
- * fewer keys it gets. At most DISK_RUNNING_MAX tasks run at once, because libuv delivers all
- * completions before it polls sockets. The size of a record is unknown until it has been read, so
- * both numbers fall until all running reads fit in a sixteenth of memory-bytes, if each returns the
- * largest record that the process has seen. The store remembers that size for the next start,
- * except for separate payloads. A small write to a large record holds all of it in memory until the
- * sync, so no task starts while as many bytes of large records wait for a running sync.
+ * The loop reads only what the store has in memory. Scans and the reads that miss the store's
+ * caches go to libuv's thread pool. The reads of one loop iteration share a task, because a task
+ * costs more than a read from the page cache. A task reads its keys one after another, so the
+ * slower the disk, the fewer keys it gets. At most DISK_RUNNING_MAX tasks run at once, because
+ * libuv delivers all completions before it polls sockets. The size of a record is unknown until it
+ * has been read, so both numbers fall until all running reads fit in a sixteenth of memory-bytes,
+ * if each returns the largest record that the process has seen. The store remembers that size for
+ * the next start, except for separate payloads. A small write to a large record holds all of it in
+ * memory until the sync, so no task starts while as many bytes of large records wait for a running
+ * sync.
  *
  * The first failed commit or sync ends the process, because RocksDB may report success afterwards
  * although its log has a gap. After a full disk the process restarts (see ballast.h). */
@@ -29,13 +33,14 @@
 
 #include "base/duration_histogram.h"
 #include "base/list.h"
+#include "node/env/commit_queue.h"
 #include "node/io/commit_marker.h"
 #include "node/io/commit_shm.h"
 #include "node/io/log.h"
 #include "node/io/loop.h"
 #include "node/io/wake.h"
 
-enum { DISK_RUNNING_MAX = 16, DISK_SLOW_MS = 1000 };
+enum { DISK_RUNNING_MAX = 16, DISK_THREADS = 2 };
 /* So many reads after a start assume large records, if the store has blob files. */
 enum { DISK_FIRST_READS = 16384 };
 
@@ -44,15 +49,9 @@ struct disk {
     struct log *log;
     const struct options *options;
     struct storage *storage;
-    struct commit_marker_file *commit_marker_file; /* Used by the sync thread. */
-    struct commit_marker commit_marker;            /* The marker of the last commit. */
+    struct commit_marker_file *commit_marker_file; /* Used by the thread that syncs. */
     struct commit_shm *shm;                        /* NULL if shared memory is unavailable. */
     size_t value_max;                              /* The largest record a read may return. */
-    bool is_batch_open;                            /* There are writes since the last commit. */
-    uint64_t committed;                            /* Sequence of the last commit. */
-    uint64_t reported;                             /* Sequence of the last EVENT_DURABLE. */
-    uint64_t required;                             /* The last commit that must be synced. */
-    uint64_t awaited;                              /* The last commit that is not deferred. */
     unsigned tasks_count;                          /* Tasks in flight. */
     unsigned running_count;                        /* Tasks in libuv's thread pool. */
     struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */
@@ -60,37 +59,42 @@ struct disk {
     struct disk_task *misses;                      /* Reads for disk_start_reads(), or NULL. */
     uint64_t read_ns;                              /* Moving average of a worker's time per key. */
     uint64_t cold_count;                           /* Consecutive reads that needed a worker. */
+    bool is_late;                                  /* See tries_memory in disk.c. */
     size_t largest_size;                           /* Of the records that were written or read. */
     size_t stored_largest_size;                    /* The size that the next start will assume. */
     size_t first_reads_left;                       /* Of DISK_FIRST_READS. */
     uint64_t unsynced_large_bytes; /* Of the large records written since the last sync ended. */
-    struct list scans_waiting;     /* Scans that wait for the open batch to be committed. */
+    uint64_t synced;               /* The last commit that the loop knows to be synced. */
+    struct list scans_waiting;     /* Scans that wait for earlier commits to be written. */
     uint64_t compactions_failed;   /* Failed compactions as of the last disk_check(). */
     uint64_t compaction_log_ns;    /* Earliest time to log another failed compaction. */
     uv_timer_t interval;           /* Requests syncs if `sync` is interval. */
 
-    /* Called when a commit returns ERR_CORRUPT, to make the store take writes again. The owner sets
-     * both fields after disk_init(). */
+    /* Called in one of `threads` when a commit returns ERR_CORRUPT, to make the store take writes
+     * again. The owner sets both fields after disk_init(). */
     void (*on_corrupt_file)(void *context);
     void *context;
 
-    uv_thread_t thread;
+    uv_thread_t threads[DISK_THREADS];
     struct wake wake_loop;
-    uv_mutex_t mutex; /* Protects the following fields. */
+    uv_mutex_t mutex; /* Protects the following fields. No thread holds it during I/O. */
     uv_cond_t wake_thread;
-    uint64_t wanted, synced; /* The last commit to be synced, and the last one synced. */
-    struct commit_marker wanted_marker;
+    uv_cond_t on_written; /* See disk_wait_written(). */
+    struct commit_queue queue;
+    struct commit_marker synced_marker; /* Of the last sync. */
     struct duration_histogram fsyncs;
-    uint64_t busy_ns; /* When the thread began its current or last operation. */
-    bool is_busy;     /* That operation has not finished. */
-    bool wants_probe; /* See disk_watch(). */
+    uint64_t write_ns; /* When the current or last write began. */
+    uint64_t sync_ns;  /* The same for a sync of the store or of the marker. */
+    bool is_syncing;   /* That sync has not finished. Its thread owns commit_marker_file. */
+    bool wants_probe;  /* See disk_watch(). */
     bool is_stopping;
 };
 
-/* Give libuv's pool one thread for each running task, unless UV_THREADPOOL_SIZE is set. Its default
- * of four threads would keep only four reads in flight. Call this before any thread is started. */
+/* Give libuv's pool one thread for each running task and two for other work, unless
+ * UV_THREADPOOL_SIZE is set. Its default of four threads would keep only four reads in flight. Call
+ * this before any thread is started. */
 void disk_size_thread_pool(void);
-/* Take ownership of the open `storage` and start the sync thread. The other pointers are borrowed;
+/* Take ownership of the open `storage` and start the threads. The other pointers are borrowed;
  * `shm` may be NULL. */
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
                struct storage *storage, struct commit_marker_file *commit_marker_file,
@@ -99,33 +103,38 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
 void disk_put(struct disk *disk, const struct effect_disk_put *effect);
 /* Add a deletion to the open batch. */
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key);
-/* Commit the open batch. EVENT_DURABLE follows, and may cover later commits too. */
+/* Queue the open batch as a commit. EVENT_DURABLE follows, and may cover later commits too. */
 void disk_commit(struct disk *disk, const struct effect_disk_commit *effect);
 /* Read a record. EVENT_DISK_READ follows, perhaps only after disk_start_reads(). */
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key);
 /* Hand the reads that disk_read() has collected to a worker. Call before the loop blocks. */
 void disk_start_reads(struct disk *disk);
-/* Scan a range once the open batch has been committed. EVENT_DISK_SCAN follows. */
+/* Scan a range once all earlier changes, including the open batch, are written. EVENT_DISK_SCAN
+ * follows. */
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range);
-/* Take or release a snapshot. */
+/* Take or release a snapshot, in its place among the commits. */
 void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect);
-/* Get the statistics of the store. */
-void disk_stats(struct disk *disk, struct storage_stats *stats);
-/* Return the durations of the sync thread's fsyncs since the process started. */
+/* Return the memory of the commits that are not written yet. They will need as much disk space. */
+uint64_t disk_unwritten_bytes(struct disk *disk);
+/* Block until the closed commits are written. This is for a process that is about to exit. */
+void disk_wait_written(struct disk *disk);
+/* Return the durations of the syncs of the store since the process started. */
 struct duration_histogram disk_fsyncs(struct disk *disk);
 /* End the process if RocksDB's background work has failed, and log compactions that ran out of
- * space. Call periodically, so that an idle node notices too. */
+ * space. Call periodically, so that an idle node notices too. The call may wait for the disk, so it
+ * is for one thread other than the event loop. */
 void disk_check(struct disk *disk, const struct storage_stats *stats);
-/* Return for how many milliseconds the oldest unfinished sync or read has been running. If the sync
- * thread has been idle, make it write and sync the commit marker again, so that the next call
- * notices a disk that hangs while there are no writes. Call this function once a second. */
+/* Return for how many milliseconds the oldest unfinished write, sync or read has been running. If
+ * there has been no sync lately, make a thread write and sync the commit marker again, so that the
+ * next call notices a disk that hangs while there are no writes. Call this function once a second.
+ */
 uint64_t disk_watch(struct disk *disk);
 /* Return whether no read or scan is in flight. */
 bool disk_is_idle(const struct disk *disk);
 /* Call disk_detach() and close the libuv handles. */
 void disk_close(struct disk *disk);
-/* Commit and sync all writes, stop the threads and close the store. The disk must be idle. No
- * further event is delivered, not even for scans that wait for a commit. */
+/* Write and sync all closed commits, stop the threads and close the store. The disk must be idle.
+ * No further event is delivered, not even for scans that wait for a commit. */
 void disk_detach(struct disk *disk);
 /* Continue with another store after disk_detach(). The arguments are those of disk_init(). */
 void disk_attach(struct disk *disk, struct storage *storage,

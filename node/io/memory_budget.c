@@ -13,9 +13,10 @@ enum {
     CACHE_DIVISOR = 8,
     WRITE_BUFFER_DIVISOR = 64,
     CLIENTS_DIVISOR_MIN = 2,
-    CLIENTS_DIVISOR_MAX = 3,
+    CLIENTS_DIVISOR_MAX = 4,
     OUTPUT_DIVISOR = 8, /* The output of one connection. */
     PEER_QUEUE_DIVISOR = 32,
+    COMMIT_QUEUE_DIVISOR = 16,
     VALUE_DIVISOR = 8, /* A value of up to this part can be written and read, */
     VALUE_COPIES = 3,  /* because maxmemory-clients has room for so many copies. */
     WRITE_BUFFERS = 9, /* Seven for memtables, and two for compactions and open table files. */
@@ -129,15 +130,21 @@ static uint64_t value_bytes(const struct options *options)
     return MIN(options->max_value_bytes, options->memory_bytes / VALUE_DIVISOR);
 }
 
+uint64_t memory_budget_queue_bytes(const struct options *options)
+{
+    return MAX(options->memory_bytes / COMMIT_QUEUE_DIVISOR, value_bytes(options) * 5 / 4);
+}
+
 /* Return what the other uses of memory leave for clients. The caches count one and a half times:
  * the record cache may exceed its limit by an eighth, and its hash table and the allocator's size
  * classes add up to a third for small records. */
 static uint64_t clients_bytes(const struct options *options)
 {
     uint64_t memory = options->memory_bytes;
-    uint64_t others =
-        FIXED_BYTES + options->cache_bytes * 3 / 2 + WRITE_BUFFERS * options->write_buffer_bytes +
-        PEER_QUEUES * options->peer_queue_max_bytes + options->client_output_max_bytes;
+    uint64_t others = FIXED_BYTES + options->cache_bytes * 3 / 2 +
+                      WRITE_BUFFERS * options->write_buffer_bytes +
+                      PEER_QUEUES * options->peer_queue_max_bytes +
+                      options->client_output_max_bytes + memory_budget_queue_bytes(options);
     uint64_t left = memory - MIN(others, memory);
     uint64_t least = MAX(memory / CLIENTS_DIVISOR_MAX, VALUE_COPIES * value_bytes(options));
 

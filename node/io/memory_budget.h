@@ -23,3 +23,6 @@ uint64_t memory_budget_cache_bytes(unsigned nodes_count);
 void memory_budget_init(struct options *options);
 /* Log memory-bytes and the sizes that follow from it. */
 void memory_budget_log(const struct options *options, struct log *log);
+/* Return the limit of the queue of unwritten commits (node/env/commit_queue.h): a sixteenth of
+ * memory-bytes, but enough for a value of the largest size and the writes beside it. */
+uint64_t memory_budget_queue_bytes(const struct options *options);

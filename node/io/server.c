@@ -23,6 +23,7 @@
 #include "node/io/tls_reload.h"
 #include "node/io/trace_file.h"
 #include "node/io/udp.h"
+#include "node/io/upkeep.h"
 #include "node/node.h"
 #include "ring/membership/feature_level.h"
 
@@ -38,6 +39,7 @@ enum {
     SPACE_CHECK_BYTES = 4 * 1024 * 1024, /* Check the free disk space after writing this much. */
     SPACE_CHECK_DIVISOR = 16, /* Or after this fraction of disk-reserve, if that is less. */
     SECOND_SIGNAL_MS = 1000,  /* A second signal after this delay forces an exit. */
+    UPKEEP_WAIT_MS = 100,     /* For so long, the statistics wait for new figures of the disk. */
     SHARE_MS = 100, /* The interval at which a member decides whether to use the shared port. */
     LONG_STEP_MS =
         50, /* A step of this length is logged. Mere load ends one after LOOP_SLICE_MS. */
@@ -60,6 +62,7 @@ struct server {
     uint64_t cpu_us, cpu_measured_us; /* The CPU time at the last report, and when that was. */
     struct datadir datadir;
     struct disk disk;
+    struct upkeep upkeep;
     struct trace_file traces;
     struct systemd systemd;
     struct systemd_keeper keeper; /* Runs whenever the event loop does not. */
@@ -67,7 +70,7 @@ struct server {
     struct buf joined;            /* The cluster configuration received by joining. */
     struct node *node;
     uv_signal_t signals[3];
-    uv_timer_t second, stop_timeout, keep_alive, share;
+    uv_timer_t second, late_stats, stop_timeout, keep_alive, share;
     uint64_t deadline_ns;
     bool is_stepping;
     bool has_stepped;           /* A step has run since the last EVENT_BATCH_END. */
@@ -77,7 +80,6 @@ struct server {
     bool is_stopped;            /* EFFECT_STOPPED was received; no more steps run. */
     bool restarts;              /* The node starts again after it has stopped. */
     bool sets_store_aside;      /* It restarts with an empty store. */
-    bool has_noted_member;      /* departure_note_member has run. */
     uint64_t founding_until_ms; /* The end of FOUNDING_MS, or 0. */
     char rejoin_address[128];   /* The member to join through after the restart, or "". */
 };
@@ -116,7 +118,7 @@ static void on_corrupt(struct server *server, const struct effect_disk_corrupt *
 
 static void on_corrupt_file(void *context)
 {
-    datadir_resume_writes(context);
+    upkeep_resume_writes(context);
 }
 
 static void execute_disk(struct server *server, const struct effect *effect)
@@ -143,8 +145,7 @@ static void execute_disk(struct server *server, const struct effect *effect)
         disk_snapshot(&server->disk, &effect->disk_snapshot);
         break;
     case EFFECT_DISK_COMPACT:
-        (effect->disk_compact.starts ? compactor_request
-                                     : compactor_cancel)(&server->datadir.compactor);
+        upkeep_order_compaction(&server->upkeep, effect->disk_compact.starts);
         break;
     default:
         ASSERT(false);
@@ -252,6 +253,7 @@ static void execute(struct server *server, const struct effect *effect)
         break;
     case EFFECT_FATAL:
         log_tick(&server->log, true /* all */);
+        disk_wait_written(&server->disk); /* The store may record why the node ends. */
         log_last(&server->log, "%s", effect->fatal.text);
         if (node_has_left(server->node) && server->options->rejoin_id[0] != '\0' &&
             has_identity(server)) {
@@ -503,6 +505,7 @@ static void restart_with_empty_store(struct server *server)
     snprintf(why, sizeof(why), "%s cannot be read", server->corruption);
     server->corruption = NULL;
     systemd_keeper_start(&server->keeper);
+    disk_wait_written(&server->disk);
     datadir_quiesce(&server->datadir);
     bool is_prepared = datadir_keep_configuration(&server->datadir);
     disk_detach(&server->disk);
@@ -542,7 +545,7 @@ static uint64_t measure_cpu_percent(struct server *server, uint64_t cpu_us)
     return percent;
 }
 
-static void on_second(uv_timer_t *handle);
+static void start_upkeep(struct server *server);
 
 static uint64_t space_check_bytes(const struct options *options)
 {
@@ -564,7 +567,7 @@ static void end_batches(struct server *server)
         struct event event = {.type = EVENT_BATCH_END};
         step_all(server, &event);
     }
-    if (server->has_stepped) { /* Output must not leave before its batch is committed. */
+    if (server->has_stepped) { /* Output must not leave before its batch is closed. */
         struct event event = {.type = EVENT_BATCH_END};
         step(server, &event);
     }
@@ -572,7 +575,7 @@ static void end_batches(struct server *server)
     loop_flush(&server->loop);
     step_deferred(server);
     if (server->unchecked_bytes > space_check_bytes(server->options)) {
-        on_second(&server->second); /* A fast writer can fill the disk within a second. */
+        start_upkeep(server); /* A fast writer can fill the disk within a second. */
     }
     disk_start_reads(&server->disk);
 }
@@ -605,6 +608,11 @@ static void on_slice_end(void *context)
     }
 }
 
+static bool is_disk_idle(const struct server *server)
+{
+    return disk_is_idle(&server->disk) && !server->upkeep.is_running;
+}
+
 static void on_iteration_end(void *context)
 {
     struct server *server = context;
@@ -614,12 +622,12 @@ static void on_iteration_end(void *context)
     server->loop.waits_for_disk = !list_empty(&server->disk.tasks_waiting);
     if (server->is_stopped) {
         start_stop_timeout(server);
-        if (disk_is_idle(&server->disk)) {
+        if (is_disk_idle(server)) {
             loop_stop(&server->loop);
         }
         return;
     }
-    if (server->corruption != NULL && disk_is_idle(&server->disk)) {
+    if (server->corruption != NULL && is_disk_idle(server)) {
         restart_with_empty_store(server);
     }
     if (server->restarts && !server->is_stopping) {
@@ -672,9 +680,8 @@ static void watch_membership(struct server *server)
     if (server->is_stopping || server->is_stopped) {
         return;
     }
-    if (!server->has_noted_member && node_accepts_traffic(server->node)) {
-        server->has_noted_member = true;
-        departure_note_member(server->options);
+    if (server->founding_until_ms != 0 && node_accepts_traffic(server->node)) {
+        server->founding_until_ms = 0;
     }
     if (server->founding_until_ms != 0 && process_now_ms() >= server->founding_until_ms) {
         server->founding_until_ms = 0;
@@ -688,43 +695,67 @@ static void watch_membership(struct server *server)
     }
 }
 
-static void on_second(uv_timer_t *handle)
+/* Pass the figures of the process to the core. Those of the disk are from the last upkeep. */
+static void report_stats(void *context)
 {
-    struct server *server = handle->data;
-    step_profile_enter(&server->profile, work_of_event(EVENT_STATS), NULL);
-    log_tick(&server->log, false /* all */);
-    http_tick(&server->http);
-    tls_reload_tick(&server->tls);
+    struct server *server = context;
+    const struct upkeep_figures *figures = &server->upkeep.figures;
     struct shell_stats stats = {.syscalls_read = server->loop.syscalls_read,
                                 .syscalls_write = server->loop.syscalls_write,
-                                .slice_us_max = server->loop.slice_ns_max / 1000};
+                                .slice_us_max = server->loop.slice_ns_max / 1000,
+                                .disk_free_bytes = figures->free_bytes,
+                                .compaction = figures->compaction,
+                                .storage = figures->storage,
+                                .syncs = figures->storage.syncs};
+
+    uv_timer_stop(&server->late_stats);
+    step_profile_enter(&server->profile, work_of_event(EVENT_STATS), NULL);
     process_stats(&stats);
     stats.cpu_percent = measure_cpu_percent(server, stats.cpu_user_us + stats.cpu_system_us);
     stats.certificate_expiry_ms = certificate_expiry_ms(&server->tls.certificate);
-    datadir_check(&server->datadir);
-    stats.disk_free_bytes = ballast_free_bytes(server->options);
     if (stats.disk_free_bytes != UINT64_MAX) {
-        ballast_ensure(server->options, stats.disk_free_bytes);
+        stats.disk_free_bytes -= MIN(disk_unwritten_bytes(&server->disk), stats.disk_free_bytes);
     }
     stats.disk_wait_ms = disk_watch(&server->disk);
-    /* Some maintenance syncs files in this thread, and would hang together with the disk. */
-    if (stats.disk_wait_ms < DISK_SLOW_MS) {
-        datadir_tick(&server->datadir, stats.disk_free_bytes, node_shrinkage(server->node),
-                     node_feature_level(server->node));
-    }
-    stats.compaction = server->datadir.compactor.report;
-    disk_stats(&server->disk, &stats.storage);
-    disk_check(&server->disk, &stats.storage);
-    stats.syncs = stats.storage.syncs;
     stats.fsyncs = disk_fsyncs(&server->disk);
     stats.steps = server->steps;
     stats.traces_written = server->traces.written_count;
     stats.traces_dropped = server->traces.dropped_count;
     struct event event = {.type = EVENT_STATS, .stats = &stats};
-    server->unchecked_bytes = 0;
     step_all(server, &event);
     report_readiness(server);
     watch_membership(server);
+}
+
+static void on_late_stats(uv_timer_t *handle)
+{
+    report_stats(handle->data);
+}
+
+/* Look after the disk, unless that is under way or the store is about to be closed. */
+static void start_upkeep(struct server *server)
+{
+    if (server->upkeep.is_running || server->is_stopped || server->corruption != NULL) {
+        return;
+    }
+    server->unchecked_bytes = 0;
+    upkeep_start(&server->upkeep,
+                 (struct upkeep_input){.shrinkage = node_shrinkage(server->node),
+                                       .feature_level = node_feature_level(server->node),
+                                       .is_member = !server->is_stopping &&
+                                                    node_accepts_traffic(server->node)});
+}
+
+static void on_second(uv_timer_t *handle)
+{
+    struct server *server = handle->data;
+
+    step_profile_enter(&server->profile, work_of_event(EVENT_STATS), NULL);
+    log_tick(&server->log, false /* all */);
+    http_tick(&server->http);
+    tls_reload_tick(&server->tls);
+    start_upkeep(server);
+    uv_timer_start(&server->late_stats, on_late_stats, UPKEEP_WAIT_MS, 0);
 }
 
 /* --- Shutdown --------------------------------------------------------------------------------- */
@@ -758,10 +789,12 @@ static void on_signal(uv_signal_t *handle, int number)
 static void server_finish(struct server *server)
 {
     loop_flush(&server->loop); /* Send the last replies. */
+    disk_wait_written(&server->disk);
     datadir_quiesce(&server->datadir);
     bool sets_store_aside = server->restarts && server->sets_store_aside &&
                             datadir_keep_configuration(&server->datadir);
     disk_close(&server->disk);
+    upkeep_release(&server->upkeep);
     if (sets_store_aside) { /* After a failure, the node starts with the same store. */
         (void)datadir_set_aside(&server->datadir, "a table file");
     }
@@ -775,6 +808,7 @@ static void server_finish(struct server *server)
     }
     signal(SIGHUP, SIG_IGN); /* libuv has restored the default action. */
     uv_close((uv_handle_t *)&server->second, NULL);
+    uv_close((uv_handle_t *)&server->late_stats, NULL);
     uv_close((uv_handle_t *)&server->keep_alive, NULL);
     uv_close((uv_handle_t *)&server->share, NULL);
     uv_close((uv_handle_t *)&server->stop_timeout, NULL);
@@ -830,7 +864,8 @@ static void server_start(struct server *server)
     }
     uv_timer_init(uv, &server->second);
     uv_timer_init(uv, &server->stop_timeout);
-    server->second.data = server->stop_timeout.data = server;
+    uv_timer_init(uv, &server->late_stats);
+    server->second.data = server->late_stats.data = server->stop_timeout.data = server;
     uv_timer_start(&server->second, on_second, 0, 1000);
     uv_timer_init(uv, &server->keep_alive);
     if (systemd_keep_alive_ms() > 0) {
@@ -842,6 +877,7 @@ static void server_start(struct server *server)
         uv_timer_start(&server->share, on_share, 0, SHARE_MS);
     }
     start_node(server);
+    report_stats(server); /* The node must know its free space before it serves. */
 }
 
 /* Set up the options for rejoining a cluster that knows this empty node. */
@@ -972,7 +1008,8 @@ int server_run(struct options *options, const struct redis_client_options *clien
         disk_init(&server->disk, loop, &server->log, options, server->datadir.storage,
                   &server->datadir.file, server->datadir.shm);
         server->disk.on_corrupt_file = on_corrupt_file;
-        server->disk.context = &server->datadir;
+        server->disk.context = &server->upkeep;
+        upkeep_init(&server->upkeep, &server->datadir, &server->disk, report_stats, server);
         create_node(server);
         server_start(server);
         systemd_keeper_stop(&server->keeper);

@@ -366,7 +366,7 @@ static bool is_overloaded(const struct replica *replica, const struct message *m
     uint32_t limit = replica->env->config->requests_max;
 
     if (replica->env->write_stall == WRITE_STALL_STOPPED && message->type != MESSAGE_READ) {
-        return true; /* A write would block the event loop, or fill the disk. */
+        return true; /* A write would fill the memory or the disk. */
     }
     return replica->store->loads_count >= limit ||
            replica->commit->waiters_count >= 2 * (size_t)limit;

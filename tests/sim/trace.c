@@ -28,6 +28,7 @@ static const char *const EVENT_NAMES[] = {
     [EVENT_DISK_READ] = "disk read",
     [EVENT_DISK_SCAN] = "disk scan",
     [EVENT_DURABLE] = "durable",
+    [EVENT_DISK_BLOCKED] = "disk blocked",
     [EVENT_STATS] = "stats",
 };
 

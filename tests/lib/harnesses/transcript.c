@@ -331,7 +331,8 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
         return true;
     }
     if (line_is(line, "kill", 3) && bytes_equal(line->words[2], bytes_of("noted")) && up) {
-        struct last_commit last = {host->committed_marker.commit, host->committed_marker.hash};
+        const struct commit_id id = {host->committed_marker.commit, host->committed_marker.hash};
+        const struct last_commit last = {.closed = id, .written = id};
         print_line(world, "%s is killed; its last commit is noted", it->name);
         host->last_commit = host->turn_open ? (struct last_commit){0} : last;
         world_kill(world, node, false);

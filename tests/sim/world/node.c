@@ -959,7 +959,8 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commi
     node->disk->is_batch_open = false;
     begin_waiting_scans(sim, node);
     node->disk->markers[MARKER_COMMITTED] = *effect->commit_marker;
-    node->disk->last_commit = (struct last_commit){effect->sequence, effect->commit_marker->hash};
+    const struct commit_id id = {effect->sequence, effect->commit_marker->hash};
+    node->disk->last_commit = (struct last_commit){.closed = id, .written = id};
     if (MUTANT(commit_marker_before_sync)) {
         marker_write(sim, node->disk, MARKER_COMMITTED);
     }

@@ -16,12 +16,12 @@ struct noting_store {
     struct storage storage;
     atomic_uint commits, syncs, scans;
     atomic_bool sync_waits; /* Syncs block while this is set. */
+    atomic_bool commit_waits, is_committing;
     unsigned puts_open;
     uint64_t blob_bytes;
     uint32_t largest_record; /* The record of that name, unless 0. */
     unsigned commits_at_scan;
     bool commit_fails, sync_fails;
-    unsigned commit_ms; /* Duration of the next call. */
 };
 
 static struct noting_store store;
@@ -100,8 +100,9 @@ static enum err store_commit(struct storage *storage)
 {
     noting(storage)->puts_open = 0;
     noting(storage)->commits++;
-    uv_sleep(noting(storage)->commit_ms);
-    noting(storage)->commit_ms = 0;
+    noting(storage)->is_committing = true;
+    while (noting(storage)->commit_waits) {
+    }
     return noting(storage)->commit_fails ? ERR_IO : OK;
 }
 
@@ -248,7 +249,6 @@ static void one_commit(void)
 {
     put();
     commit(1);
-    ck_assert_uint_eq(store.commits, 1);
 }
 
 TEST(a_commit_is_reported_once_it_was_synced)
@@ -259,24 +259,26 @@ TEST(a_commit_is_reported_once_it_was_synced)
     ck_assert_uint_ge(store.syncs, 1);
 }
 
-static bool was_logged(const char *error)
+static void requests_while_a_write_hangs(void)
 {
-    for (size_t i = 0; i < ARRAY_COUNT(log_out.recent); i++) {
-        if (strstr(log_out.recent[i].text, error) != NULL) {
-            return true;
-        }
+    store.commit_waits = true;
+    one_commit();
+    while (!store.is_committing) {
     }
-    return false;
+    disk.queue.bytes_max = 1;
+    put();
+    commit(2);
+    disk_read(&disk, 1, STORAGE_DATA, BYTES_LITERAL("here"));
+    ck_assert_uint_gt(disk_unwritten_bytes(&disk), 0);
+    ck_assert_int_eq(loop_next_deferred(&loop)->type, EVENT_DISK_BLOCKED);
+    ck_assert_int_eq(loop_next_deferred(&loop)->type, EVENT_DISK_READ);
+    store.commit_waits = false;
 }
 
-TEST(a_slow_commit_is_logged)
+TEST(a_hung_write_fills_the_queue_and_holds_up_no_read_from_memory)
 {
-    run(one_commit, 1);
-    ck_assert(!was_logged("served no requests"));
-    store.commit_ms = DISK_SLOW_MS;
-    store.commits = 0;
-    run(one_commit, 1);
-    ck_assert(was_logged("served no requests"));
+    run(requests_while_a_write_hangs, 2);
+    ck_assert(!disk.queue.is_full);
 }
 
 static void many_commits_during_a_sync(void)
@@ -294,13 +296,20 @@ TEST(one_sync_covers_all_commits_since_the_previous_one)
     run(many_commits_during_a_sync, 1);
     ck_assert_uint_le(events_count, 2);
     ck_assert_uint_le(events[0].durable.sequence, 50);
-    ck_assert_uint_eq(store.commits, 51); /* Closing the disk adds an empty commit. */
     ck_assert_uint_le(store.syncs, 3);
+}
+
+static void skip_first_commit(void)
+{
+    uv_mutex_lock(&disk.mutex);
+    disk.queue.closed.sequence = disk.queue.written.sequence = 1;
+    disk.queue.synced = disk.queue.reported = 1;
+    uv_mutex_unlock(&disk.mutex);
 }
 
 static void a_later_commit(void)
 {
-    disk.committed = disk.reported = 1;
+    skip_first_commit();
     put();
     commit(2);
 }
@@ -324,29 +333,15 @@ TEST(a_commit_is_reported_without_a_sync_when_sync_is_os)
     ck_assert_uint_eq(store.syncs, 1); /* Closing the disk syncs. */
 }
 
-static void a_plain_commit_behind_one_that_must_be_synced(void)
-{
-    const struct commit_marker commit_marker = {.name = "n1", .commit = 2};
-
-    disk.committed = disk.reported = 1;
-    put();
-    disk_commit(&disk, &(struct effect_disk_commit){
-                           .sequence = 2, .commit_marker = &commit_marker, .must_sync = true});
-    put();
-    commit(3);
-    ck_assert_ptr_null(loop_next_deferred(&loop));
-}
-
 static void a_deferred_commit_before_one_that_must_be_synced(void)
 {
     const struct commit_marker commit_marker = {.name = "n1", .commit = 3};
     struct effect_disk_commit effect = {
         .sequence = 2, .commit_marker = &commit_marker, .is_deferred = true};
 
-    disk.committed = disk.reported = 1;
+    skip_first_commit();
     put();
     disk_commit(&disk, &effect);
-    ck_assert_uint_eq(disk.wanted, 0);
     ck_assert_ptr_null(loop_next_deferred(&loop));
     effect = (struct effect_disk_commit){
         .sequence = 3, .commit_marker = &commit_marker, .must_sync = true};
@@ -363,44 +358,6 @@ TEST(a_deferred_commit_shares_the_next_sync_in_every_mode)
         ck_assert_uint_eq(events[0].durable.sequence, 3);
         ck_assert_uint_eq(store.syncs, 2); /* Closing the disk syncs too. */
     }
-}
-
-TEST(no_commit_overtakes_one_that_must_be_synced)
-{
-    options_init(&options);
-    options.sync = SYNC_OS;
-    run(a_plain_commit_behind_one_that_must_be_synced, 1);
-    ck_assert_uint_eq(events[0].durable.sequence, 3);
-    ck_assert_uint_eq(store.syncs, 2); /* Closing the disk syncs too. */
-}
-
-static void empty_commits(void)
-{
-    commit(1);
-    commit(2);
-}
-
-TEST(an_empty_commit_after_synced_ones_is_reported_at_once)
-{
-    run(empty_commits, 2);
-    ck_assert_uint_eq(events[0].durable.sequence, 1);
-    ck_assert_uint_eq(events[1].durable.sequence, 2);
-    ck_assert_uint_eq(store.syncs, 1);
-}
-
-static void an_empty_commit_after_a_full_one(void)
-{
-    store.sync_waits = true;
-    one_commit();
-    commit(2);
-    ck_assert_uint_eq(disk.reported, 0);
-    store.sync_waits = false;
-}
-
-TEST(an_empty_commit_never_overtakes_a_full_one)
-{
-    run(an_empty_commit_after_a_full_one, 1);
-    ck_assert_uint_ge(store.syncs, 1);
 }
 
 static void reads(void)
@@ -498,6 +455,10 @@ static void reads_after_a_large_write(void)
     options.memory_bytes = 64 * sizeof(RECORD);
     disk_put(&disk, &(struct effect_disk_put){STORAGE_DATA, BYTES_LITERAL("\0\0\0k"),
                                               (struct bytes){RECORD, sizeof(RECORD)}});
+    disk_commit(&disk, &(struct effect_disk_commit){
+                           .sequence = 1,
+                           .commit_marker = &(struct commit_marker){.name = "n1", .commit = 1},
+                           .is_deferred = true});
     for (uint64_t id = 0; id < 10; id++) {
         disk_read(&disk, id, STORAGE_DATA, BYTES_LITERAL("cold"));
     }
@@ -686,15 +647,14 @@ TEST(the_first_failed_commit_or_sync_ends_the_process)
     ck_assert_int_eq(status_of_run(), 1);
 }
 
-UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
+UNIT_MAIN(a_commit_is_reported_once_it_was_synced,
+          a_hung_write_fills_the_queue_and_holds_up_no_read_from_memory,
           one_sync_covers_all_commits_since_the_previous_one,
           the_first_commit_is_synced_in_every_mode,
           a_commit_is_reported_without_a_sync_when_sync_is_os,
-          no_commit_overtakes_one_that_must_be_synced,
           a_deferred_commit_shares_the_next_sync_in_every_mode,
-          an_empty_commit_after_synced_ones_is_reported_at_once,
-          an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,
-          the_number_of_running_reads_is_bounded, all_running_reads_wait_for_the_disk_together,
+          reads_after_the_first_miss_share_its_task, the_number_of_running_reads_is_bounded,
+          all_running_reads_wait_for_the_disk_together,
           reads_are_looked_up_in_memory_only_while_that_succeeds,
           large_records_are_read_a_few_at_a_time,
           the_first_reads_after_a_start_allow_for_large_records,

@@ -45,7 +45,8 @@ TEST(the_defaults_follow_from_memory_bytes_and_their_sum_fits)
         ck_assert_uint_eq(options.cache_bytes, memory / 8);
         ck_assert_uint_le(options.clients_max_bytes + options.client_output_max_bytes +
                               options.cache_bytes * 3 / 2 + 9 * options.write_buffer_bytes +
-                              2 * options.peer_queue_max_bytes + 134 * MB,
+                              2 * options.peer_queue_max_bytes +
+                              memory_budget_queue_bytes(&options) + 134 * MB,
                           memory);
     }
 }

@@ -1,0 +1,121 @@
+#include "node/io/upkeep.h"
+
+#include "node/io/ballast.h"
+#include "node/io/departure.h"
+
+#include <string.h>
+
+void upkeep_init(struct upkeep *upkeep, struct datadir *datadir, struct disk *disk,
+                 void (*on_done)(void *context), void *context)
+{
+    *upkeep = (struct upkeep){.loop = disk->loop,
+                              .datadir = datadir,
+                              .disk = disk,
+                              .on_done = on_done,
+                              .context = context,
+                              .work.data = upkeep,
+                              .figures.free_bytes = ballast_free_bytes(datadir->options)};
+    storage_stats(datadir->storage, &upkeep->figures.storage);
+    uv_mutex_init(&upkeep->mutex);
+}
+
+void upkeep_release(struct upkeep *upkeep)
+{
+    ASSERT(!upkeep->is_running);
+    uv_mutex_destroy(&upkeep->mutex);
+}
+
+/* Run the periodic work of the store, and leave in `shrinkage` what it has taken off each range. */
+static void tick_store(struct upkeep *upkeep, uint64_t free_bytes)
+{
+    struct datadir *datadir = upkeep->datadir;
+    uint64_t left[STORAGE_RANGES_COUNT];
+
+    if (upkeep->job_orders.compacts) {
+        compactor_request(&datadir->compactor);
+    }
+    if (upkeep->job_orders.cancels) {
+        compactor_cancel(&datadir->compactor);
+    }
+    memcpy(left, upkeep->shrinkage, sizeof(left));
+    datadir_tick(datadir, free_bytes, left, upkeep->input.feature_level);
+    for (size_t i = 0; i < STORAGE_RANGES_COUNT; i++) {
+        ASSERT(left[i] <= upkeep->shrinkage[i]);
+        upkeep->shrinkage[i] -= left[i];
+    }
+}
+
+static void run_job(uv_work_t *work)
+{
+    struct upkeep *upkeep = work->data;
+    struct datadir *datadir = upkeep->datadir;
+    struct upkeep_figures *figures = &upkeep->job_figures;
+
+    datadir_check(datadir);
+    if (upkeep->input.is_member && !upkeep->has_noted_member) {
+        upkeep->has_noted_member = true;
+        departure_note_member(datadir->options);
+    }
+    figures->free_bytes = ballast_free_bytes(datadir->options);
+    if (figures->free_bytes != UINT64_MAX) {
+        ballast_ensure(datadir->options, figures->free_bytes);
+    }
+    uv_mutex_lock(&upkeep->mutex);
+    tick_store(upkeep, figures->free_bytes);
+    figures->compaction = datadir->compactor.report;
+    storage_stats(datadir->storage, &figures->storage);
+    disk_check(upkeep->disk, &figures->storage);
+    uv_mutex_unlock(&upkeep->mutex);
+}
+
+static void end_job(uv_work_t *work, int status)
+{
+    struct upkeep *upkeep = work->data;
+    uint64_t *shrinkage = upkeep->input.shrinkage;
+
+    ASSERT(status == 0); /* Nothing is ever cancelled. */
+    for (size_t i = 0; i < STORAGE_RANGES_COUNT; i++) {
+        shrinkage[i] -= MIN(shrinkage[i], upkeep->shrinkage[i]);
+    }
+    /* A report from before the latest order would describe an earlier compaction. */
+    if (upkeep->orders.compacts || upkeep->orders.cancels) {
+        upkeep->job_figures.compaction = upkeep->figures.compaction;
+    }
+    upkeep->figures = upkeep->job_figures;
+    upkeep->is_running = false;
+    upkeep->on_done(upkeep->context);
+}
+
+void upkeep_start(struct upkeep *upkeep, struct upkeep_input input)
+{
+    if (upkeep->is_running) {
+        return;
+    }
+    upkeep->is_running = true;
+    upkeep->input = input;
+    upkeep->job_orders = upkeep->orders;
+    upkeep->orders = (struct upkeep_orders){0};
+    memcpy(upkeep->shrinkage, input.shrinkage, sizeof(upkeep->shrinkage));
+    int result = uv_queue_work(&upkeep->loop->uv, &upkeep->work, run_job, end_job);
+    ASSERT(result == 0);
+}
+
+void upkeep_order_compaction(struct upkeep *upkeep, bool starts)
+{
+    struct compaction_report *report = &upkeep->figures.compaction;
+
+    if (starts) {
+        upkeep->orders = (struct upkeep_orders){.compacts = true};
+        *report = (struct compaction_report){.state = COMPACTION_RUNNING};
+    } else if (report->state == COMPACTION_RUNNING) {
+        upkeep->orders.cancels = true;
+        report->state = COMPACTION_CANCELLED;
+    }
+}
+
+void upkeep_resume_writes(struct upkeep *upkeep)
+{
+    uv_mutex_lock(&upkeep->mutex);
+    datadir_resume_writes(upkeep->datadir);
+    uv_mutex_unlock(&upkeep->mutex);
+}

@@ -1,0 +1,70 @@
+/* node/io/upkeep.h - looks after the data directory once a second, away from the event loop.
+ *
+ * Asking for the free space, reading the statistics of the store and planning its compactions can
+ * all wait for the device: directly, or for a lock that RocksDB holds during I/O. This work
+ * therefore runs as one job in libuv's thread pool, and the event loop uses the figures of the last
+ * job that has ended. While the device hangs, those figures simply grow old.
+ *
+ * At most one job runs at a time. From upkeep_init until upkeep_release, only this module uses the
+ * compactor and the periodic functions of datadir.h. */
+#pragma once
+
+#include "node/io/datadir.h"
+#include "node/io/disk.h"
+
+/* What a job has found. */
+struct upkeep_figures {
+    uint64_t free_bytes; /* See ballast_free_bytes. */
+    struct storage_stats storage;
+    struct compaction_report compaction;
+};
+
+/* What RF.COMPACT has asked for since the last job began. */
+struct upkeep_orders {
+    bool compacts;
+    bool cancels; /* Applies after `compacts`. */
+};
+
+/* The state of the node that a job needs. */
+struct upkeep_input {
+    uint64_t *shrinkage;   /* See node_shrinkage. It must stay valid until the job has ended. */
+    uint8_t feature_level; /* The adopted one. */
+    bool is_member;        /* The node accepts traffic; see departure_note_member. */
+};
+
+struct upkeep {
+    struct loop *loop;
+    struct datadir *datadir;
+    struct disk *disk;
+    void (*on_done)(void *context);
+    void *context;
+
+    /* The event loop owns these fields. */
+    struct upkeep_figures figures;
+    struct upkeep_orders orders;
+    bool is_running;
+
+    /* The job owns these while it runs. */
+    uv_work_t work;
+    struct upkeep_input input;
+    struct upkeep_orders job_orders;
+    uint64_t shrinkage[STORAGE_RANGES_COUNT]; /* A copy. In the end, what the job has taken off. */
+    struct upkeep_figures job_figures;
+    bool has_noted_member;
+
+    uv_mutex_t mutex; /* Keeps upkeep_resume_writes and the job apart. */
+};
+
+/* Initialize the module, which borrows all arguments and must not move. `figures` gets its first
+ * values here, so the call waits for the disk. `on_done` is called in the event loop after each
+ * job. */
+void upkeep_init(struct upkeep *upkeep, struct datadir *datadir, struct disk *disk,
+                 void (*on_done)(void *context), void *context);
+/* Free the module's resources. No job may be running, and the disk must be detached. */
+void upkeep_release(struct upkeep *upkeep);
+/* Start a job, unless one is running. A job ends the process if the store has failed or is gone. */
+void upkeep_start(struct upkeep *upkeep, struct upkeep_input input);
+/* Compact the whole store from the next job on, or with `starts` false, cancel that. */
+void upkeep_order_compaction(struct upkeep *upkeep, bool starts);
+/* Call datadir_resume_writes, from a thread other than the event loop. */
+void upkeep_resume_writes(struct upkeep *upkeep);
