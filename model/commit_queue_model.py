@@ -14,8 +14,8 @@ newest ones that are not synced, and the page of shared memory.
      store ends with that commit (actor_follows_written).
   6. Shared memory records a commit as written before it is reported (reports_before_note). A restarted node that had
      reported unsynced commits rebuilds unless its store has that commit, and only then (rebuild_follows_closed).
-  7. A write is put off while nothing waits for it. It begins when a sync could cover it, or when a report, a scan or a
-     snapshot needs it (scan_wants_no_write).
+  7. While a sync is running, a write is put off unless a report, a scan or a snapshot needs it (scan_wants_no_write).
+     None of these waits for the end of that sync.
 
 Checked: after a crash, the store has every reported commit, or the node rebuilds. A kill never causes a rebuild, and with
 `sync = always` neither does a power failure. No dot is issued twice. Scans and snapshots see what they must. When the
@@ -90,7 +90,7 @@ def may_take_snapshot(state):
 def writes(state, mutant):
     if state.writing is None:
         end = len(state.kinds) if state.snapshot is None or mutant == "snapshot_out_of_order" else state.snapshot
-        if state.wanted > state.written or (last(state, "sync") > state.written and state.syncing is None):
+        if state.wanted > state.written or state.syncing is None:
             yield from (state._replace(writing=target) for target in range(state.written + 1, end + 1))
     elif state.stored < state.writing:
         yield state._replace(stored=state.writing)
@@ -145,6 +145,13 @@ def violation_in(state, mutant):
         return "a scan misses an earlier commit"
     if may_take_snapshot(state) and state.stored != state.snapshot:
         return "a snapshot does not hold exactly the earlier commits"
+    if (
+        state.scan is not None
+        and not may_scan(state, mutant)
+        and state.snapshot is None
+        and not any(writes(state, mutant))
+    ):
+        return "a scan waits for a sync"
     is_waiting = state.reported < last(state, "sync", "plain") or (state.scan, state.snapshot) != (None, None)
     if is_waiting and not any(work(state, mutant)):
         return "something waits although the threads are idle"

@@ -198,10 +198,8 @@ static bool is_write_awaited(const struct commit_queue *queue)
 
 bool commit_queue_is_write_due(const struct commit_queue *queue)
 {
-    bool sync_can_follow = queue->required > queue->written.sequence && queue->syncing == 0;
-
     return !queue->is_writing && !list_empty(&queue->waiting) &&
-           (sync_can_follow || is_write_awaited(queue));
+           (queue->syncing == 0 || is_write_awaited(queue));
 }
 
 /* Return true if `entry` can share one batch of the store with what `write` has already. */

@@ -11,10 +11,11 @@
  * This module decides when a write or a sync is due, and which commits may be reported to the core
  * with EVENT_DURABLE. model/commit_queue_model.py is the specification.
  *
- * One write and one sync may run at the same time. A write is put off while nothing waits for it.
- * For example, commits 8 and 9 are closed while the sync of commit 7 is running. They need the next
- * sync in any case, so the thread that ends this one writes both together, and no other thread is
- * woken. A scan would end that delay, because it must see both commits.
+ * One write and one sync may run at the same time. Beside a sync, a write is put off unless
+ * something waits for it. For example, commits 8 and 9 are closed while the sync of commit 7 is
+ * running. They need the next sync in any case, so the thread that ends this one writes both
+ * together, and no other thread is woken. A scan would end that delay, because it must see both
+ * commits.
  *
  * The module has no locks, threads or I/O of its own, so the simulator runs it too. The caller
  * serializes all calls, except where a function says otherwise. Pure. */

@@ -4,7 +4,7 @@
 if(TARGET ringfort)
   # The production program with the disk-related mutants compiled in (tests/mutants/list.h).
   patched_copy(storage/rocks.c rocks)
-  set(MUTANT_FILES ${CMAKE_SOURCE_DIR}/cli/main.c ${CMAKE_SOURCE_DIR}/node/io/disk.c
+  set(MUTANT_FILES ${CMAKE_SOURCE_DIR}/cli/main.c ${CMAKE_SOURCE_DIR}/node/env/commit_queue.c
                    ${rocks} ${CMAKE_SOURCE_DIR}/storage/rocks_failure.c ${CMAKE_SOURCE_DIR}/storage/directory.c)
   add_executable(ringfort-crash-mutants ${MUTANT_FILES} ../transcripts/runner/mutants.c)
   target_compile_definitions(ringfort-crash-mutants PRIVATE RINGFORT_MUTANTS)

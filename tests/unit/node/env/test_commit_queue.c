@@ -115,11 +115,13 @@ TEST(no_commit_overtakes_one_that_must_be_synced)
     end();
 }
 
-TEST(a_deferred_commit_shares_the_write_and_the_sync_of_the_next)
+TEST(a_deferred_commit_shares_the_sync_of_the_next)
 {
     begin(SYNC_OS);
     close_commit(DEFERRED);
-    ck_assert(!commit_queue_is_write_due(&queue));
+    ck_assert(!write_next());
+    ck_assert(!commit_queue_is_sync_due(&queue));
+    ck_assert_uint_eq(commit_queue_take_report(&queue), 0);
     close_commit(MUST_SYNC);
     (void)write_next();
     ck_assert_uint_eq(commit_queue_begin_sync(&queue).commit, 3);
@@ -209,7 +211,7 @@ TEST(the_queue_is_full_from_its_limit_until_half_is_left)
 
 UNIT_MAIN(a_commit_that_needs_no_sync_is_reported_once_it_is_written,
           an_interval_sync_delays_no_report, no_commit_overtakes_one_that_must_be_synced,
-          a_deferred_commit_shares_the_write_and_the_sync_of_the_next,
+          a_deferred_commit_shares_the_sync_of_the_next,
           commits_that_wait_for_the_next_sync_share_one_write,
           many_bytes_are_written_beside_a_sync_that_does_not_cover_them,
           a_scan_waits_for_the_open_batch_but_for_no_sync,
