@@ -22,6 +22,7 @@ enum {
     COLD_READS = 16,          /* See tries_memory. */
     PROBE_IDLE_MS = 500,      /* After so long without a sync, a thread tests the disk. */
     LATE_MS = 100,            /* See tries_memory. */
+    PROBE_READ_MS = 10,       /* While reads take so long, a worker tests them. */
     OTHER_WORKERS = 2,        /* Of libuv's pool, for upkeep.h and trace_file.h. */
 };
 
@@ -32,8 +33,9 @@ static const uint64_t COMPACTION_LOG_NS = 60 * NS_PER_SECOND;
 struct disk_task {
     uv_work_t work;
     struct disk *disk;
-    struct list link;  /* In scans_waiting, tasks_waiting or tasks_running. */
-    uint64_t began_ns; /* When the task entered the thread pool. */
+    struct list link;   /* In scans_waiting, tasks_waiting or tasks_running. */
+    uint64_t queued_ns; /* When the task was started, perhaps only to wait. */
+    uint64_t began_ns;  /* When the task entered the thread pool. */
     uv_work_cb on_work;
     uv_after_work_cb on_done;
     uint64_t id; /* The id of a scan. */
@@ -42,7 +44,8 @@ struct disk_task {
     struct storage_read *reads;
     uint64_t *read_ids;
     size_t reads_count, reads_max;
-    uint64_t took_ns;
+    uint64_t took_ns, ended_ns; /* Of a worker's reads. */
+    bool is_scan;
     struct storage_range range;
     struct commit_position position; /* A scan begins once this is written. */
     struct arena arena;
@@ -217,6 +220,7 @@ static void write_commits(struct disk *disk)
     }
     commit_write_release(&write);
     uv_mutex_lock(&disk->mutex);
+    disk_wait_add(&disk->writes, uv_hrtime() - disk->write_ns);
     uv_cond_signal(&disk->on_written);
     if (commit_queue_end_write(&disk->queue, &write)) {
         wake_loop(disk);
@@ -232,9 +236,11 @@ static void begin_sync(struct disk *disk)
     unlock_and_wake(disk);
 }
 
-static void end_sync(struct disk *disk)
+/* `marker_ns` is when the work on the commit marker began, which counts as one operation. */
+static void end_sync(struct disk *disk, uint64_t marker_ns)
 {
     uv_mutex_lock(&disk->mutex);
+    disk_wait_add(&disk->writes, uv_hrtime() - marker_ns);
     disk->is_syncing = false;
 }
 
@@ -245,13 +251,14 @@ static void sync_commits(struct disk *disk)
     begin_sync(disk);
     uint64_t began_ns = uv_hrtime();
     sync_or_die(disk);
-    uint64_t took_us = (uv_hrtime() - began_ns) / 1000;
+    uint64_t took_ns = uv_hrtime() - began_ns;
     marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
     marker_sync_if_due(disk);
-    end_sync(disk);
+    end_sync(disk, began_ns + took_ns);
     commit_queue_end_sync(&disk->queue);
     disk->synced_marker = commit_marker;
-    duration_histogram_add(&disk->fsyncs, took_us);
+    duration_histogram_add(&disk->fsyncs, took_ns / NS_PER_US);
+    disk_wait_add(&disk->writes, took_ns);
     wake_loop(disk);
 }
 
@@ -263,7 +270,7 @@ static void probe(struct disk *disk)
     begin_sync(disk);
     marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
     marker_or_die(disk, commit_marker_sync(disk->commit_marker_file, uv_hrtime()));
-    end_sync(disk);
+    end_sync(disk, disk->sync_ns);
 }
 
 /* Wait for work, and sync the commit marker when it is due. */
@@ -280,7 +287,7 @@ static void wait_for_work(struct disk *disk)
     } else {
         begin_sync(disk);
         marker_sync_if_due(disk);
-        end_sync(disk);
+        end_sync(disk, disk->sync_ns);
     }
 }
 
@@ -447,6 +454,7 @@ static void task_start(struct disk_task *task, uv_work_cb on_work, uv_after_work
 
     task->on_work = on_work;
     task->on_done = on_done;
+    task->queued_ns = uv_hrtime();
     disk->tasks_count++;
     if (may_run_task(disk)) {
         task_run(task);
@@ -496,7 +504,8 @@ static void read_work(uv_work_t *work)
     uint64_t began_ns = uv_hrtime();
 
     storage_get_many(disk->storage, task->family, task->reads, task->reads_count);
-    task->took_ns = uv_hrtime() - began_ns;
+    task->ended_ns = uv_hrtime();
+    task->took_ns = task->ended_ns - began_ns;
 }
 
 /* Deliver the results of a read task, and free it. */
@@ -520,6 +529,7 @@ static void read_done(uv_work_t *work, int status)
     ASSERT(status == 0); /* Nothing is ever cancelled. */
     uint64_t each_ns = MIN(task->took_ns / task->reads_count, (uint64_t)READ_TASK_NS);
     disk->read_ns = (disk->read_ns * (READ_NS_WEIGHT - 1) + each_ns) / READ_NS_WEIGHT;
+    disk_wait_add(&disk->reads, task->ended_ns - task->queued_ns);
     disk->first_reads_left -= MIN(disk->first_reads_left, task->reads_count);
     for (size_t i = 0; i < task->reads_count; i++) {
         disk->largest_size = MAX(disk->largest_size, task->reads[i].value.size);
@@ -648,6 +658,7 @@ static void start_scans(struct disk *disk, struct commit_position written)
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range)
 {
     struct disk_task *task = task_new(disk, SCAN_ARENA_SIZE);
+    task->is_scan = true;
     task->id = id;
     task->range = *range;
     task->range.from = arena_copy_bytes(&task->arena, range->from);
@@ -688,18 +699,57 @@ void disk_check(struct disk *disk, const struct storage_stats *stats)
     disk->compactions_failed = stats->compactions_failed;
 }
 
+static void probe_read_work(uv_work_t *work)
+{
+    struct disk_task *task = work->data;
+
+    disk_wait_probe_read(task->disk->options->data_dir);
+    task->ended_ns = uv_hrtime();
+}
+
+static void probe_read_done(uv_work_t *work, int status)
+{
+    struct disk_task *task = work->data;
+
+    ASSERT(status == 0);
+    task->disk->probed_read_ns = task->ended_ns - task->queued_ns;
+    task_finished(task);
+    task_free(task);
+}
+
+/* Return the time of the reads that have finished. A node whose reads are slow soon gets none,
+ * because the others avoid it. Without a probe it would seem to have recovered. A probe only
+ * confirms what real reads have shown, because those may be served by the page cache. */
+static uint64_t watch_reads(struct disk *disk)
+{
+    uint64_t wait_ns = disk_wait_take(&disk->reads);
+
+    if (wait_ns > 0) {
+        disk->real_read_ns = wait_ns;
+    } else {
+        wait_ns = MIN(disk->probed_read_ns, disk->real_read_ns);
+    }
+    disk->probed_read_ns = 0;
+    if (wait_ns >= PROBE_READ_MS * NS_PER_MS && list_empty(&disk->tasks_waiting)) {
+        task_start(task_new(disk, READ_ARENA_SIZE), probe_read_work, probe_read_done);
+    }
+    return wait_ns;
+}
+
 uint64_t disk_watch(struct disk *disk)
 {
+    uint64_t reads_ns = watch_reads(disk);
     uint64_t now_ns = uv_hrtime(), oldest_ns = now_ns;
 
     LIST_FOR (item, &disk->tasks_running) {
         const struct disk_task *task = CONTAINER_OF(item, struct disk_task, link);
         /* A scan over many deleted records is slow on any disk. It counts if it holds up others. */
-        if (task->reads_count > 0 || !list_empty(&disk->tasks_waiting)) {
+        if (!task->is_scan || !list_empty(&disk->tasks_waiting)) {
             oldest_ns = MIN(oldest_ns, task->began_ns);
         }
     }
     uv_mutex_lock(&disk->mutex);
+    uint64_t writes_ns = disk_wait_take(&disk->writes);
     if (disk->queue.is_writing) {
         oldest_ns = MIN(oldest_ns, disk->write_ns);
     }
@@ -711,7 +761,7 @@ uint64_t disk_watch(struct disk *disk)
     }
     uv_mutex_unlock(&disk->mutex);
     disk->is_late = now_ns - oldest_ns >= LATE_MS * NS_PER_MS;
-    return (now_ns - oldest_ns) / NS_PER_MS;
+    return MAX(MAX(reads_ns, writes_ns), now_ns - oldest_ns) / NS_PER_MS;
 }
 
 bool disk_is_idle(const struct disk *disk)

@@ -36,6 +36,7 @@
 #include "node/env/commit_queue.h"
 #include "node/io/commit_marker.h"
 #include "node/io/commit_shm.h"
+#include "node/io/disk_wait.h"
 #include "node/io/log.h"
 #include "node/io/loop.h"
 #include "node/io/wake.h"
@@ -58,11 +59,14 @@ struct disk {
     struct list tasks_running;                     /* Tasks in the thread pool, the oldest first. */
     struct disk_task *misses;                      /* Reads for disk_start_reads(), or NULL. */
     uint64_t read_ns;                              /* Moving average of a worker's time per key. */
-    uint64_t cold_count;                           /* Consecutive reads that needed a worker. */
-    bool is_late;                                  /* See tries_memory in disk.c. */
-    size_t largest_size;                           /* Of the records that were written or read. */
-    size_t stored_largest_size;                    /* The size that the next start will assume. */
-    size_t first_reads_left;                       /* Of DISK_FIRST_READS. */
+    struct disk_wait reads;                        /* With their time in tasks_waiting. */
+    uint64_t real_read_ns;                         /* The last result of `reads` that was not 0. */
+    uint64_t probed_read_ns;       /* Of a probe that has ended since disk_watch(), or 0. */
+    uint64_t cold_count;           /* Consecutive reads that needed a worker. */
+    bool is_late;                  /* See tries_memory in disk.c. */
+    size_t largest_size;           /* Of the records that were written or read. */
+    size_t stored_largest_size;    /* The size that the next start will assume. */
+    size_t first_reads_left;       /* Of DISK_FIRST_READS. */
     uint64_t unsynced_large_bytes; /* Of the large records written since the last sync ended. */
     uint64_t synced;               /* The last commit that the loop knows to be synced. */
     struct list scans_waiting;     /* Scans that wait for earlier commits to be written. */
@@ -83,10 +87,11 @@ struct disk {
     struct commit_queue queue;
     struct commit_marker synced_marker; /* Of the last sync. */
     struct duration_histogram fsyncs;
-    uint64_t write_ns; /* When the current or last write began. */
-    uint64_t sync_ns;  /* The same for a sync of the store or of the marker. */
-    bool is_syncing;   /* That sync has not finished. Its thread owns commit_marker_file. */
-    bool wants_probe;  /* See disk_watch(). */
+    struct disk_wait writes; /* The writes and all syncs. */
+    uint64_t write_ns;       /* When the current or last write began. */
+    uint64_t sync_ns;        /* The same for a sync of the store or of the marker. */
+    bool is_syncing;         /* That sync has not finished. Its thread owns commit_marker_file. */
+    bool wants_probe;        /* See disk_watch(). */
     bool is_stopping;
 };
 
@@ -124,10 +129,13 @@ struct duration_histogram disk_fsyncs(struct disk *disk);
  * space. Call periodically, so that an idle node notices too. The call may wait for the disk, so it
  * is for one thread other than the event loop. */
 void disk_check(struct disk *disk, const struct storage_stats *stats);
-/* Return for how many milliseconds the oldest unfinished write, sync or read has been running. If
- * there has been no sync lately, make a thread write and sync the commit marker again, so that the
- * next call notices a disk that hangs while there are no writes. Call this function once a second.
- */
+/* Return how many milliseconds an operation on the disk takes. That is the largest of three times:
+ * that of the writes and syncs which have finished since the last call, that of the reads (see
+ * disk_wait.h), and the age of the oldest unfinished operation. Call this function once a second.
+ *
+ * The next call must also be able to judge a disk that has no load. If there has been no sync
+ * lately, a thread therefore writes and syncs the commit marker again. If the reads have been slow,
+ * a worker reads a block. */
 uint64_t disk_watch(struct disk *disk);
 /* Return whether no read or scan is in flight. */
 bool disk_is_idle(const struct disk *disk);

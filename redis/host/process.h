@@ -39,7 +39,7 @@ struct shell_stats {
     uint64_t certificate_expiry_ms;                /* See certificate_expiry_ms(); 0 without TLS. */
     uint64_t syscalls_read, syscalls_write, syncs; /* Totals since the process started. */
     uint64_t slice_us_max; /* Longest time for which the event loop served no connection. */
-    uint64_t disk_wait_ms; /* For how long the oldest unfinished sync or read has been running. */
+    uint64_t disk_wait_ms; /* How long an operation on the disk takes; see disk_watch(). */
     uint64_t traces_written, traces_dropped; /* Lines of the trace file. */
     struct duration_histogram fsyncs; /* The durations of the syncs of the write-ahead log. */
     struct duration_histogram steps;  /* The durations of the steps of the event loop. */

@@ -7,6 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/time_units.h"
 #include "tests/lib/unit.h"
 
 enum { EVENTS_MAX = 2 * DISK_RUNNING_MAX * STORAGE_READS_MAX };
@@ -386,6 +387,21 @@ TEST(a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read)
     ck_assert_uint_eq(events[0].disk_read.id, 3);
 }
 
+static void watch_slow_reads(void)
+{
+    (void)disk_watch(&disk);
+    ck_assert_uint_eq(disk.tasks_count, 0);
+    disk_wait_add(&disk.reads, 450 * NS_PER_MS);
+    ck_assert_uint_ge(disk_watch(&disk), 450);
+    ck_assert_uint_eq(disk.tasks_count, 1);
+}
+
+TEST(only_slow_reads_are_followed_by_a_probe)
+{
+    run(watch_slow_reads, 0);
+    ck_assert_uint_gt(disk.probed_read_ns, 0);
+}
+
 static void read_repeatedly(const char *key, unsigned count)
 {
     for (unsigned id = 0; id < count; id++) {
@@ -661,5 +677,6 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced,
           a_large_plain_string_limits_only_the_first_reads_after_a_start,
           reads_do_not_outrun_the_sync_of_large_records,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
+          only_slow_reads_are_followed_by_a_probe,
           a_scan_waits_for_the_commit_of_a_delete_but_for_no_sync,
           a_scan_sees_the_batch_that_precedes_it, the_first_failed_commit_or_sync_ends_the_process)
