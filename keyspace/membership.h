@@ -89,7 +89,7 @@ void keyspace_expect_partitions(struct keyspace *keyspace, uint32_t count);
 uint32_t keyspace_transfers_eta_s(const struct keyspace *keyspace);
 /* Record whether a member is shutting down gracefully. No request is forwarded to such a member. */
 void keyspace_set_stopping(struct keyspace *keyspace, uint16_t member, bool stopping);
-/* Record whether a member, which may be this node, has given up its clients because its disk hangs.
+/* Record whether a member, which may be this node, has given up its clients because of its disk.
  * Other replicas then coordinate in its place. It still counts in quorums. */
 void keyspace_set_withdrawn(struct keyspace *keyspace, uint16_t member, bool is_withdrawn);
 /* Record that a member answered a probe sent at `sent_ns` with the monotonic time `clock_ns`. The

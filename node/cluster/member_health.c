@@ -8,8 +8,11 @@
 #include <string.h>
 
 enum {
-    LATE_MS = 1000,
-    HUNG_SAMPLES = 3,             /* One late sample can be the result of a pause of the process. */
+    LATE_DIVISOR = 8, /* Of request-timeout-ms. */
+    /* However long the timeout, a hang must be late in the next sample, or the node could not
+     * withdraw within five seconds. */
+    LATE_MAX_MS = 900,
+    LATE_SAMPLES = 3,             /* One late sample can be the result of a pause of the process. */
     SAMPLE_INTERVAL_MIN_MS = 900, /* Under heavy writes, the shell sends additional statistics. */
     RECOVERY_MS = 3000,
     LASTING_MS = 5000, /* Gossip suspects a member that has died within this time. */
@@ -30,7 +33,7 @@ static bool store(struct health_report *stored, struct health_report report)
     size_t size = report.unreached_count * sizeof(report.unreached[0]);
 
     if (stored->is_known == report.is_known && stored->disk_is_slow == report.disk_is_slow &&
-        stored->disk_hangs == report.disk_hangs &&
+        stored->disk_is_too_slow == report.disk_is_too_slow &&
         stored->has_corrupt_file == report.has_corrupt_file &&
         stored->unreached_count == report.unreached_count &&
         (size == 0 || memcmp(stored->unreached, report.unreached, size) == 0)) {
@@ -54,9 +57,9 @@ static bool is_partner(const struct member_health *health, uint16_t member)
 
 /* -- This node's disk. */
 
-static bool disk_hangs(const struct member_health *health)
+static bool disk_is_too_slow(const struct member_health *health)
 {
-    return health->late_count == HUNG_SAMPLES;
+    return health->late_count == LATE_SAMPLES;
 }
 
 /* A store that refuses all writes until compaction catches up is of no more use to a quorum than
@@ -72,40 +75,53 @@ static bool disk_is_slow(const struct member_health *health)
                                                       &env->options) == WRITE_STALL_STOPPED;
 }
 
+static bool is_sample_late(const struct node_env *env)
+{
+    /* Rounding up keeps the limit above zero. */
+    uint32_t limit_ms = (env->options.request_timeout_ms + LATE_DIVISOR - 1) / LATE_DIVISOR;
+
+    if (MUTANT(slow_disk_is_prompt)) {
+        limit_ms = LATE_MAX_MS;
+    }
+    return env->shell.disk_wait_ms >= MIN(limit_ms, (uint32_t)LATE_MAX_MS);
+}
+
 static void judge_disk(struct member_health *health, bool is_late)
 {
     struct node_env *env = health->env;
     uint64_t since_ms = node_env_since_ms(env, health->late_ns);
-    bool has_hung = disk_hangs(health);
+    bool was_too_slow = disk_is_too_slow(health);
 
     if (is_late && since_ms >= SAMPLE_INTERVAL_MIN_MS) {
-        health->late_count = MIN(health->late_count + 1, (unsigned)HUNG_SAMPLES);
+        health->late_count = MIN(health->late_count + 1, (unsigned)LATE_SAMPLES);
         health->late_ns = env->now.ns;
     } else if (since_ms >= RECOVERY_MS) {
         health->late_count = 0;
     }
-    if (disk_hangs(health) == has_hung) {
+    if (disk_is_too_slow(health) == was_too_slow) {
         return;
     }
     node_env_mark(env, DIRTY_VIEW);
-    if (has_hung) {
-        node_env_log_change(env, LOG_INFO, "the disk of this node responds again");
+    if (was_too_slow) {
+        node_env_log_change(env, LOG_INFO, "the disk of this node is prompt again");
     } else {
         node_env_log_change(env, LOG_WARNING,
-                            "the disk of this node hangs: a sync or read has not finished after "
-                            "%llu ms; check the disk (dmesg, iostat)",
-                            (unsigned long long)env->shell.disk_wait_ms);
+                            "the disk of this node hangs or is too slow: a write, sync or read has "
+                            "taken %llu ms, and request-timeout-ms is %u; check the disk (dmesg, "
+                            "iostat)",
+                            (unsigned long long)env->shell.disk_wait_ms,
+                            env->options.request_timeout_ms);
     }
 }
 
-/* A slow disk may be about to hang too, so it is no reason to withdraw. It is no reason to return
- * either, because that would move the clients back and forth. */
+/* A partner's slow disk may soon prove too slow, so it is no reason to withdraw. It is no reason to
+ * return either, because that would move the clients back and forth. */
 static bool can_take_clients(const struct member_health *health, uint16_t member)
 {
     const struct member_table *members = health->members;
     const struct link_peer *peer = &health->links->peers[member];
     const struct health_report *report = &health->reports[member];
-    bool is_no_better = health->is_withdrawn ? report->disk_hangs : report->disk_is_slow;
+    bool is_no_better = health->is_withdrawn ? report->disk_is_too_slow : report->disk_is_slow;
 
     if (!peer->live || peer->status.rebuilding || peer->status.stopping ||
         (is_no_better && !MUTANT(all_hung_nodes_withdraw))) {
@@ -130,7 +146,7 @@ static bool has_better_partner(const struct member_health *health)
 void member_health_on_stats(struct member_health *health)
 {
     struct node_env *env = health->env;
-    bool is_late = env->shell.disk_wait_ms >= LATE_MS;
+    bool is_late = is_sample_late(env);
 
     if (env->state != NODE_SERVING) {
         return;
@@ -138,7 +154,7 @@ void member_health_on_stats(struct member_health *health)
     judge_disk(health, is_late);
     /* If all disks recover together, the last node to notice must not withdraw. */
     bool withdraws =
-        disk_hangs(health) && (is_late || health->is_withdrawn) && has_better_partner(health);
+        disk_is_too_slow(health) && (is_late || health->is_withdrawn) && has_better_partner(health);
     if (withdraws == health->is_withdrawn) {
         return;
     }
@@ -148,16 +164,22 @@ void member_health_on_stats(struct member_health *health)
     if (withdraws) {
         node_env_log_change(env, LOG_WARNING,
                             "this node passes its requests on, and accepts no traffic until its "
-                            "disk responds");
+                            "disk is prompt");
     } else {
         node_env_log_change(env, LOG_INFO, "this node accepts traffic again%s",
-                            disk_hangs(health) ? ", because no partner has a working disk" : "");
+                            disk_is_too_slow(health) ? ", because no partner has a better disk"
+                                                     : "");
     }
 }
 
 bool member_health_stops_writes(const struct member_health *health)
 {
-    return health->is_withdrawn && health->env->shell.disk_wait_ms >= LATE_MS;
+    const struct node_env *env = health->env;
+
+    if (MUTANT(slow_replica_refuses_writes)) {
+        return health->is_withdrawn;
+    }
+    return health->is_withdrawn && env->shell.disk_wait_ms >= env->options.request_timeout_ms;
 }
 
 /* -- Reports. */
@@ -218,10 +240,11 @@ bool member_health_update(struct member_health *health)
 {
     uint16_t all[CONFIGURATION_MEMBERS_MAX], lost[CONFIGURATION_MEMBERS_MAX];
     uint16_t other = MEMBER_NONE;
-    bool hangs = disk_hangs(health);
+    bool is_too_slow = disk_is_too_slow(health);
     struct health_report own = {
-        .disk_is_slow = disk_is_slow(health), .disk_hangs = hangs, .unreached = all};
-    struct health_report lasting = {.disk_is_slow = hangs, .disk_hangs = hangs, .unreached = lost};
+        .disk_is_slow = disk_is_slow(health), .disk_is_too_slow = is_too_slow, .unreached = all};
+    struct health_report lasting = {
+        .disk_is_slow = is_too_slow, .disk_is_too_slow = is_too_slow, .unreached = lost};
 
     own.has_corrupt_file = lasting.has_corrupt_file =
         keyspace_has_corrupt_file(health->env->keyspace);
@@ -267,7 +290,7 @@ struct control_health member_health_report_to(const struct member_health *health
         }
     }
     return (struct control_health){.disk_is_slow = report->disk_is_slow,
-                                   .disk_hangs = report->disk_hangs,
+                                   .disk_hangs = report->disk_is_too_slow,
                                    .has_corrupt_file = report->has_corrupt_file,
                                    .unreached = unreached,
                                    .unreached_count = count,
@@ -284,7 +307,7 @@ void member_health_on_report(struct member_health *health, uint16_t member,
 
     if (report != NULL) {
         checked.disk_is_slow = report->disk_is_slow || report->disk_hangs;
-        checked.disk_hangs = report->disk_hangs;
+        checked.disk_is_too_slow = report->disk_hangs;
         checked.has_corrupt_file = report->has_corrupt_file;
         store_heard(health, member, report->heard, (uint16_t)report->heard_count);
         for (uint32_t i = 0; i < report->unreached_count; i++) {
@@ -292,10 +315,10 @@ void member_health_on_report(struct member_health *health, uint16_t member,
                 unreached[checked.unreached_count++] = report->unreached[i];
             }
         }
-        if (report->disk_hangs != health->reports[member].disk_hangs) {
+        if (report->disk_hangs != health->reports[member].disk_is_too_slow) {
             node_env_log_change(health->env, report->disk_hangs ? LOG_WARNING : LOG_INFO,
                                 "the disk of %s %s", member_table_name(members, member),
-                                report->disk_hangs ? "hangs" : "responds again");
+                                report->disk_hangs ? "hangs or is too slow" : "is prompt again");
         }
     }
     if (store(&health->reports[member], checked)) {
@@ -319,12 +342,12 @@ void member_health_describe(const struct member_health *health, uint16_t member,
     if (member == health->members->self) { /* A single node has no tick, and so no report. */
         out->has_health = true;
         out->disk_is_slow = disk_is_slow(health);
-        out->disk_hangs = disk_hangs(health);
+        out->disk_is_too_slow = disk_is_too_slow(health);
         out->is_withdrawn = health->is_withdrawn;
     } else {
         out->has_health = report->is_known;
         out->disk_is_slow = report->disk_is_slow;
-        out->disk_hangs = report->disk_hangs;
+        out->disk_is_too_slow = report->disk_is_too_slow;
         out->is_withdrawn = health->links->peers[member].status.is_withdrawn;
     }
 }

@@ -4,24 +4,29 @@
  * A member can answer every PING and still be of no use to a quorum. Each member therefore reports
  * on itself in its PINGs. A report never changes whether any member is live.
  *
- * Once a second, the shell says for how long its oldest disk operation has been running. A sample
- * of a second or more is late:
+ * A disk is judged by the time that it costs a request, so one rule covers a disk that is slow and
+ * one that hangs. Once a second, the shell says how long an operation on the disk takes. A request
+ * can wait for several operations in a row: a GET may meet the lock of a transaction, whose vote
+ * and outcome are each synced after the sync that is already running. A sample is therefore *late*
+ * from an eighth of request-timeout-ms, which is 125 ms by default:
  *
  *              a late sample            two more late samples
- *     prompt -----------------> slow --------------------------> hung
- *        ^                        |                                |
- *        +------------------------+--- none for three seconds -----+
+ *     prompt -----------------> slow --------------------------> too slow
+ *        ^                        |                                  |
+ *        +------------------------+---- none for three seconds ------+
  *
- * A node whose disk hangs *withdraws*: it passes its requests on, and no node sends clients to it.
- * It does so only while a partner has a better disk, so some node always keeps the clients.
+ * A slow disk holds back the restart of other members. A node whose disk is too slow *withdraws*:
+ * it passes its requests on, and no node sends clients to it. It does so only while a partner has a
+ * better disk, so some node always keeps the clients. It remains a replica, because a quorum may
+ * still need it.
  *
  * A report lists all partners that its sender cannot reach. Of the other such members, it lists one
  * that is alive according to gossip, or else one that may be. That suffices to hold back a restart,
  * and keeps the size of a report independent of the size of the cluster.
  *
- * Partners get every change within a second. The other members get only what lasts: a hung disk, a
- * corrupt file, and the loss of a partner that is alive according to gossip. The death of a member
- * therefore does not make each of the others ping the whole cluster. */
+ * Partners get every change within a second. The other members get only what lasts: a disk that is
+ * too slow, a corrupt file, and the loss of a partner that is alive according to gossip. The death
+ * of a member therefore does not make each of the others ping the whole cluster. */
 #pragma once
 
 #include "node/cluster/liveness.h"
@@ -38,7 +43,7 @@ struct member_health {
     uint64_t late_ns;    /* The time of the last one. */
     bool is_withdrawn;
     struct health_report {
-        bool is_known, disk_is_slow, disk_hangs, has_corrupt_file;
+        bool is_known, disk_is_slow, disk_is_too_slow, has_corrupt_file;
         uint16_t unreached_count;
         uint16_t *unreached;              /* Owned. */
     } reports[CONFIGURATION_MEMBERS_MAX]; /* This node's own entry is what its partners get. */
@@ -55,8 +60,8 @@ struct member_health {
 void member_health_release(struct member_health *health);
 /* Judge this node's disk by new shell statistics, and withdraw or return if that is due. */
 void member_health_on_stats(struct member_health *health);
-/* Return true if this node has withdrawn, and its disk has not responded yet. Further writes would
- * fill the memtables, which cannot be flushed, and would then block the event loop. */
+/* Return true if this node has withdrawn, and one operation on its disk outlasts a request. It
+ * could then acknowledge no write in time, and further writes would only fill its memory. */
 bool member_health_stops_writes(const struct member_health *health);
 /* Bring this node's reports up to date. Call this function at each tick. Return true if the members
  * that are not partners need a PING, because their report has changed. */

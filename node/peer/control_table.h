@@ -54,8 +54,8 @@ STRUCT(control_capacity, true,
 
 /* What a member knows about its own disk and links. */
 STRUCT(control_health, true,
-    FIELD_NUMBER(1, bool, disk_is_slow) /* An operation has just taken more than a second. */
-    FIELD_NUMBER(2, bool, disk_hangs)   /* That has lasted for some seconds. */
+    FIELD_NUMBER(1, bool, disk_is_slow) /* See node/cluster/member_health.h. */
+    FIELD_NUMBER(2, bool, disk_hangs)   /* That has lasted, so the disk is too slow. */
     /* The members to which it has no live link. */
     FIELD_NUMBERS(3, uint16_t, unreached, .max = CONFIGURATION_MEMBERS_MAX)
     /* Those of them whose datagrams it still receives. This tells the direction of a cut. */

@@ -142,7 +142,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk of a member of {{ $labels.job }} hangs."
+          summary: "The disk of a member of {{ $labels.job }} hangs or is too slow."
           runbook: docs/operating/monitor.md#ringfortdiskhung
 
       - alert: RingfortDiskStalled

@@ -240,7 +240,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
-              summary: "The disk of a member of ringfort hangs."
+              summary: "The disk of a member of ringfort hangs or is too slow."
               runbook: docs/operating/monitor.md#ringfortdiskhung
 
   - name: RingfortDiskStalled

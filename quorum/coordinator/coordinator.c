@@ -32,8 +32,8 @@ static bool concerns_local_copy(const struct op *op)
     return op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED || op->is_local;
 }
 
-/* A coordinator waits for its own copy, so a node whose disk hangs passes its requests on if it
- * can. It keeps those of other members, which choose it last. */
+/* A coordinator waits for its own copy, so a node whose disk is too slow passes its requests on if
+ * it can. It keeps those of other members, which choose it last. */
 static bool avoids_own_disk(struct coordinator *coordinator, const struct request *request)
 {
     const struct env *env = coordinator->env;

@@ -29,7 +29,7 @@ struct member {
     uint64_t live_since_ns; /* When the member last became reachable. */
     bool silent;            /* The member is suspect: connected, but not responding. */
     bool stops;             /* The member is shutting down and accepts no forwarded operations. */
-    bool is_withdrawn;      /* Its disk hangs, so it coordinates only what no other replica can. */
+    bool is_withdrawn;      /* Its disk is too slow, so it coordinates only what no other can. */
     bool has_used_relay;    /* A request of the member has arrived through a relay: relay.h. */
     struct latency latencies[LATENCY_KINDS];
     struct latency probes;    /* snitch.h */

@@ -100,9 +100,9 @@ struct view_member {
     struct common_options_set differing; /* Where its configuration differs from this node's. */
     /* What the member reports about itself (node/cluster/member_health.h). */
     bool has_health;   /* The member is live and has sent a report, which version 2.1 does not. */
-    bool disk_is_slow; /* A disk operation has just taken more than a second. */
-    bool disk_hangs;   /* That has lasted for some seconds. */
-    bool is_withdrawn; /* The member has given up its clients, because its disk hangs. */
+    bool disk_is_slow; /* A disk operation has just taken a good part of the request timeout. */
+    bool disk_is_too_slow; /* That has lasted for some seconds, as when the disk hangs. */
+    bool is_withdrawn;     /* The member has given up its clients, because of its disk. */
     bool has_corrupt_file;
     uint16_t unreached_count;
     const uint16_t *unreached; /* The indexes of the members to which it has no live link. */

@@ -594,10 +594,11 @@ static void check_member(struct collector *to, uint16_t index, bool awaited, boo
     } else {
         check_down(to, index, awaited, host_is_live);
     }
-    if (member->disk_hangs) {
+    if (member->disk_is_too_slow) {
         add(to, ALERT_DISK_HUNG,
-            arena_printf(to->arena, "the disk of %s hangs, so it stores nothing%s: check that disk",
-                         member->name, member->is_withdrawn ? " and passes its requests on" : ""));
+            arena_printf(to->arena, "the disk of %s hangs or is too slow%s: check that disk",
+                         member->name,
+                         member->is_withdrawn ? ", so that node passes its requests on" : ""));
     }
     if (member->has_corrupt_file && !member->self) {
         add(to, ALERT_CORRUPTION,
@@ -605,11 +606,11 @@ static void check_member(struct collector *to, uint16_t index, bool awaited, boo
                          "a data file of %s is corrupt: check its disk, and see its own status",
                          member->name));
     }
-    if (member->disk_hangs && awaited) {
+    if (member->disk_is_too_slow && awaited) {
         add(to, ALERT_HANDOFF_BLOCKED,
             arena_printf(to->arena,
-                         "handoff is waiting for %s, whose disk hangs: repair the disk, or stop "
-                         "the node and then remove or replace it",
+                         "handoff is waiting for %s, whose disk hangs or is too slow: repair the "
+                         "disk, or stop the node and then remove or replace it",
                          member->name));
     }
     if (member->live && keyspace != NULL && keyspace_evicts_for_disk(keyspace, index)) {
@@ -721,7 +722,7 @@ const char *alerts_why_not_ready(struct clients *clients)
         return view->waiting != NULL ? view->waiting : "starting";
     }
     if (view->members[view->self].is_withdrawn) {
-        return "its disk hangs";
+        return "its disk hangs or is too slow";
     }
     if (view->partitions_reachable < view->partitions_count) {
         return arena_printf(&clients->arena, "%u of %u partitions have a quorum",

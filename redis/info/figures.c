@@ -188,8 +188,8 @@ static unsigned list_remaining(const struct cluster_view *view, uint32_t partiti
 
 static const char *disk_problem(const struct view_member *member)
 {
-    if (member->disk_hangs) {
-        return "hangs";
+    if (member->disk_is_too_slow) {
+        return "hangs or is too slow";
     }
     return member->disk_is_slow ? "is slow" : "is nearly full";
 }
@@ -210,7 +210,7 @@ static const char *why_replica_may_fail(struct clients *clients, const struct cl
                             disk_problem(replica));
     }
     /* The rebuild of that store waits for a hung disk, so the two would wait for each other. */
-    if (replica->has_corrupt_file && !view->members[view->self].disk_hangs) {
+    if (replica->has_corrupt_file && !view->members[view->self].disk_is_too_slow) {
         return arena_printf(&clients->arena,
                             "%s cannot read all its records, because a data file is corrupt",
                             replica->name);
@@ -251,19 +251,19 @@ const char *figures_why_no_restart(struct clients *clients)
     const struct figures *figures = figures_take(clients);
     const struct cluster_view *view = figures->view;
     /* A node whose disk hangs cannot catch up, and the restart may be the remedy. */
-    bool hangs = view->ready && view->members[view->self].disk_hangs;
-    const char *reason = hangs ? NULL : alerts_why_not_ready(clients);
+    bool has_bad_disk = view->ready && view->members[view->self].disk_is_too_slow;
+    const char *reason = has_bad_disk ? NULL : alerts_why_not_ready(clients);
     unsigned lacking = 0;
 
     if (reason != NULL) {
         return reason;
     }
-    if (figures->quorum.has_corrupt_file && view->n > 1 && !hangs) {
+    if (figures->quorum.has_corrupt_file && view->n > 1 && !has_bad_disk) {
         return "it has found a corrupt file, and a restart would delay the rebuild of its store";
     }
     for (uint32_t p = 0; p < figures->cluster_partitions; p++) {
         const struct partition_state *state = &figures->partition_states[p];
-        lacking += state->healthy + (hangs && state->lacks_own) < state->replicas;
+        lacking += state->healthy + (has_bad_disk && state->lacks_own) < state->replicas;
     }
     if (lacking > 0) {
         return arena_printf(&clients->arena, "%u of %llu partitions lack a replica", lacking,

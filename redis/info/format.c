@@ -18,7 +18,7 @@ const char *format_member_state(const struct view_member *member)
     if (member->duplicated || member->refuses) {
         return member->duplicated ? "duplicate" : "rejects-us";
     }
-    if (member->disk_hangs && !member->self) {
+    if (member->disk_is_too_slow && !member->self) {
         return "disk-hung";
     }
     return member->self                                          ? "self"

@@ -206,7 +206,7 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
 }
 
 /* Return the number of partitions that have enough live replicas for a write, but not enough that
- * would acknowledge it, because their disks hang. */
+ * would acknowledge it promptly, because their disks hang or are too slow. */
 static unsigned count_stalled(const struct clients *clients, const struct cluster_view *view)
 {
     bool waits_for_sync = clients->options->sync == SYNC_ALWAYS;
@@ -219,7 +219,7 @@ static unsigned count_stalled(const struct clients *clients, const struct cluste
         for (unsigned i = 0; i < replicas->count; i++) {
             const struct view_member *member = &view->members[replicas->members[i]];
             live += member->live;
-            hung += member->disk_hangs && (waits_for_sync || member->is_withdrawn);
+            hung += member->disk_is_too_slow && (waits_for_sync || member->is_withdrawn);
         }
         if (hung > 0) {
             configuration_quorums(view->agreed, replicas, &r, &w);
@@ -249,7 +249,7 @@ static const char *verdict_of(struct clients *clients, const struct figures *fig
     unsigned stalled = count_stalled(clients, view);
     if (stalled > 0) {
         return arena_printf(
-            arena, "stalled; %s, but %u of %llu partitions have too few working disks for a quorum",
+            arena, "stalled; %s, but %u of %llu partitions have too few prompt disks for a quorum",
             reach, stalled, (ull)figures->cluster_partitions);
     }
     const char *state = "healthy";

@@ -91,6 +91,8 @@
     X(unreachable_voter_awaited, 18, "an attempt gives up a voter behind a cut link")              \
     X(slow_quorum_is_missing, 18, "a job whose quorum is only slow is tried again")                \
     X(hung_node_coordinates, 0, "a node whose disk hangs passes its requests on")                  \
+    X(slow_disk_is_prompt, 0, "a disk is judged by the request timeout")                           \
+    X(slow_replica_refuses_writes, 0, "a withdrawn replica stores what it can sync in time")       \
     X(all_hung_nodes_withdraw, 0, "a node withdraws only if a partner has a better disk")          \
     X(cut_link_not_reported, 0, "a member reports the partners that it cannot reach")              \
     X(hung_voter_awaited, 18, "an attempt with a spare voter does not wait for a hung one")        \

@@ -602,15 +602,19 @@ void cluster_pause(struct cluster *cluster, unsigned index, uint64_t until_ns)
     }
 }
 
-void cluster_hang_disk(struct cluster *cluster, unsigned index, uint64_t until_ns)
+void cluster_watch_disk(struct cluster *cluster, unsigned index, uint64_t seconds)
 {
-    uint64_t seconds = (until_ns - cluster->now_ns) / NS_PER_SECOND + 5;
-
-    cluster->hosts[index].hung_ns = cluster->now_ns;
-    cluster->hosts[index].hung_until_ns = until_ns;
+    cluster->hosts[index].is_disk_watched = true;
     for (uint64_t i = 1; cluster->stats_ns == 0 && i <= seconds; i++) {
         (void)post(cluster, index, i * NS_PER_SECOND, EVENT_STATS, 0);
     }
+}
+
+void cluster_hang_disk(struct cluster *cluster, unsigned index, uint64_t until_ns)
+{
+    cluster->hosts[index].hung_ns = cluster->now_ns;
+    cluster->hosts[index].hung_until_ns = until_ns;
+    cluster_watch_disk(cluster, index, (until_ns - cluster->now_ns) / NS_PER_SECOND + 5);
 }
 
 bool cluster_serves(const struct cluster *cluster, unsigned index)
@@ -638,6 +642,8 @@ static void complete_stats(struct cluster *cluster, unsigned index)
 
     if (cluster->now_ns < host->hung_until_ns) {
         stats.disk_wait_ms = (cluster->now_ns - host->hung_ns) / NS_PER_MS;
+    } else if (host->is_disk_watched) {
+        stats.disk_wait_ms = MAX(host->sync_ns, host->read_ns) / NS_PER_MS;
     }
     post_stats(cluster, index, cluster->stats_ns);
     cluster_deliver(cluster, index, &(struct event){.type = EVENT_STATS, .stats = &stats});

@@ -56,6 +56,7 @@ struct host {
     uint64_t deadline_ns, fired_ns; /* Of the next and of the last timer event. */
     uint64_t paused_until_ns;
     uint64_t hung_ns, hung_until_ns; /* See cluster_hang_disk. */
+    bool is_disk_watched;            /* See cluster_watch_disk. */
 };
 
 /* The way from one host to another. */
@@ -117,6 +118,9 @@ void cluster_pause(struct cluster *cluster, unsigned index, uint64_t until_ns);
 /* Postpone the syncs, reads and scans that a host begins before `until_ns`. Its statistics report
  * the wait once a second, and for five seconds afterwards even if `stats_ns` is 0. */
 void cluster_hang_disk(struct cluster *cluster, unsigned index, uint64_t until_ns);
+/* Make a node's statistics report the time of its syncs and reads. If `stats_ns` is 0, it gets
+ * statistics once a second for `seconds`. */
+void cluster_watch_disk(struct cluster *cluster, unsigned index, uint64_t seconds);
 /* Return whether a host runs a node that serves and is not rebuilding. */
 bool cluster_serves(const struct cluster *cluster, unsigned index);
 /* Return the directory of an idle host, which the caller then owns, and leave an empty one. */

@@ -547,6 +547,10 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
                           world->cluster.now_ns + (uint64_t)value * NS_PER_MS);
         return true;
     }
+    if (line_is(line, "measure", 3) && number_of(line->words[2], 1, 1000, &value)) {
+        cluster_watch_disk(&world->cluster, node, (uint64_t)value);
+        return true;
+    }
     if (line_is(line, "free", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "the disk of %s has %lld MB left", it->name, (long long)value);
         const struct shell_stats stats = {.disk_free_bytes = (uint64_t)value << 20};

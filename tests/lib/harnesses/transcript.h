@@ -64,6 +64,7 @@
  *     sync n2 50                set the duration of a sync (default 2)
  *     scan n2 50 | read n2 50   set the duration of a range scan or of a record read
  *     hang n2 8000              let the disk finish nothing for this time
+ *     measure n2 30             tell the node the time of its syncs and reads, for so many seconds
  *     free n2 0                 set the free disk space in MB
  *     stall n2                  report a write stall
  *

@@ -27,6 +27,8 @@ KILLED_BY = {
     "unreachable_voter_awaited": "a_coordinator_behind_a_cut_link_releases_its_locks",
     "slow_quorum_is_missing": "a_slow_quorum_is_tried_again",
     "hung_node_coordinates": "a_node_with_a_hung_disk_gives_up_its_clients",
+    "slow_disk_is_prompt": "a_node_with_a_slow_disk_gives_up_its_clients",
+    "slow_replica_refuses_writes": "two_slow_disks_still_form_quorums",
     "all_hung_nodes_withdraw": "nodes_stay_ready_if_all_disks_hang",
     "cut_link_not_reported": "a_cut_link_holds_back_a_restart",
     "hung_voter_awaited": "a_hung_voter_is_not_awaited",
