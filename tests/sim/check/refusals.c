@@ -14,7 +14,8 @@
 
 enum {
     OBSERVE_MS = 100,
-    RECOVERY_MS = 3000, /* After a fault, nodes start and connect again within this time. */
+    RECOVERY_MS = 3000,   /* After a fault, nodes start and connect again within this time. */
+    WITHDRAWAL_MS = 5000, /* A node whose disk is too slow withdraws within this time. */
 };
 
 /* A replica set that some node has used. */
@@ -70,6 +71,9 @@ static bool has_fault(const struct sim *sim, unsigned index)
 
     if (node->boots == 0 || (node->left && index < sim->members.leaver)) {
         return false; /* The node is no member. */
+    }
+    if (node->syncs_slowed_ns != 0) {
+        return true;
     }
     for (size_t i = 0; i < ARRAY_COUNT(ends_ns); i++) {
         if (ends_ns[i] > sim->now_ns) {
@@ -285,6 +289,16 @@ static bool has_any_fault(const struct sim *sim, const struct request *request)
     return false;
 }
 
+/* Return whether the disk of the request's node had long been slow when the request began. */
+static bool is_slow_disk_known(const struct sim *sim, const struct request *request)
+{
+    uint64_t slowed_ns = sim->nodes[request->node].syncs_slowed_ns;
+
+    /* Excuse: A node may refuse the requests that begin within WITHDRAWAL_MS after its disk has
+     * become slow. */
+    return slowed_ns != 0 && request->command->sent_ns >= slowed_ns + WITHDRAWAL_MS * NS_PER_MS;
+}
+
 /* Return whether the request must be served, and set `*failed` to the nodes that it cannot use. */
 static bool has_quorums(const struct sim *sim, const struct request *request, uint32_t *failed)
 {
@@ -298,7 +312,8 @@ static bool has_quorums(const struct sim *sim, const struct request *request, ui
     if (!sim->swarm.faults_any) {
         return true;
     }
-    if (sim->swarm.has_victim && request->node != sim->swarm.victim) {
+    if (sim->swarm.has_victim &&
+        (request->node != sim->swarm.victim || is_slow_disk_known(sim, request))) {
         *failed = 1U << sim->swarm.victim;
         return true;
     }

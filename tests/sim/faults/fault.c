@@ -114,6 +114,18 @@ static void hang_disk(struct sim *sim)
     }
 }
 
+/* The disk stays slow until the faults end. */
+static void slow_syncs(struct sim *sim)
+{
+    struct sim_node *node = &sim->nodes[sim->swarm.victim];
+
+    if (node->syncs_slowed_ns == 0) {
+        trace_line(&sim->trace, sim->now_ns, "%s: a sync takes %" PRIu64 " ms", node->name,
+                   (uint64_t)(sim->swarm.slow_sync_ns / NS_PER_MS));
+        node->syncs_slowed_ns = sim->now_ns;
+    }
+}
+
 static void slow_disk(struct sim *sim)
 {
     struct sim_node *node = &sim->nodes[pick_victim(sim)];
@@ -122,6 +134,17 @@ static void slow_disk(struct sim *sim)
     node->disk_slow_factor = 2U << prng_below(&sim->prng, 9);
     if (prng_chance(&sim->prng, 3)) {
         node_disk_short(sim, node->index, outage_end(sim));
+    }
+}
+
+static void trouble_disk(struct sim *sim)
+{
+    if (sim->swarm.slow_sync_ns > 0) {
+        slow_syncs(sim);
+    } else if (sim->swarm.has_victim && !prng_chance(&sim->prng, 4)) {
+        hang_disk(sim);
+    } else {
+        slow_disk(sim);
     }
 }
 
@@ -233,7 +256,7 @@ static void inject(struct sim *sim, enum fault_kind kind)
         jump_clock(sim);
         break;
     case FAULT_DISK_SLOW:
-        (sim->swarm.has_victim && !prng_chance(&sim->prng, 4) ? hang_disk : slow_disk)(sim);
+        trouble_disk(sim);
         break;
     case FAULT_DISK_READ:
         fail_reads(sim);

@@ -969,7 +969,8 @@ static void profile_bridge(struct swarm *swarm, struct prng *prng, bool any_shap
 }
 
 /* The disk of the victim is slow or hangs, so each quorum needs all other replicas. In most runs
- * they are short of CPU, and stand still for long enough to prompt recoveries. */
+ * they are short of CPU, and stand still for long enough to prompt recoveries. In every other
+ * run, the disk instead stays slow for so long that the victim must serve its clients again. */
 static void profile_hung_disk(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     profile_bystanders(swarm, prng, any_shape);
@@ -978,6 +979,14 @@ static void profile_hung_disk(struct swarm *swarm, struct prng *prng, bool any_s
     swarm->faults_gap_ns = PICK(prng, 400, 2000) * NS_PER_MS;
     swarm->outage_ns = 2000 * NS_PER_MS;
     swarm->starved_ns = PICK(prng, 0, 50, 150, 150) * NS_PER_MS;
+    if (swarm->seed % 2 == 0) {
+        swarm->slow_sync_ns =
+            PICK(prng, 10, 60, 120, 130, 200, 300, 450, 700, 990, 1500, 60000) * NS_PER_MS;
+        swarm->starved_ns = 0;
+        swarm->faults_gap_ns = 400 * NS_PER_MS;
+        swarm->load_ns = 14000 * NS_PER_MS;
+        swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    }
 }
 
 /* Requests are so rare that many meet a quiet link, whose member may have failed unnoticed. */

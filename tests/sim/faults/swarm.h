@@ -152,8 +152,9 @@ struct swarm {
     bool loses_plain_writes; /* W machines may lose their unsynced commits together. */
     bool cuts_one_link;      /* Only `victim` fails, and the link between the next two nodes. */
     unsigned victim;
-    uint64_t starved_ns; /* If not 0: nodes often stand still for up to this long. */
-    bool only_slow;      /* Requests may time out, but no node or link fails. */
+    uint64_t slow_sync_ns; /* If not 0: the victim's fault adds this to each sync, and lasts. */
+    uint64_t starved_ns;   /* If not 0: nodes often stand still for up to this long. */
+    bool only_slow;        /* Requests may time out, but no node or link fails. */
     uint64_t faults_from_ns, faults_gap_ns; /* Start of the faults; mean time between them. */
     uint64_t outage_ns;                     /* Mean duration of a fault. */
     unsigned down_max;                      /* Limit on nodes that are down or paused at once. */

@@ -514,6 +514,18 @@ static void turn_run(struct sim *sim, struct sim_event *event)
     }
 }
 
+/* Return what disk_watch() would. An idle shell begins a sync only at the next statistics, so a
+ * slow disk shows up to a second late. */
+static uint64_t disk_wait_ms(const struct sim *sim, const struct sim_node *node)
+{
+    uint64_t probed_ns = node->syncs_slowed_ns + NS_PER_SECOND;
+
+    if (node->syncs_slowed_ns != 0 && sim->now_ns > probed_ns) {
+        return MIN(sim->now_ns - probed_ns, sim->swarm.slow_sync_ns) / NS_PER_MS;
+    }
+    return sim->now_ns < node->syncs_hang_until_ns ? 1000 : 0;
+}
+
 static void stats_run(struct sim *sim, struct sim_event *event)
 {
     struct sim_node *node = of_event(CONTAINER_OF(event, struct sim_node_events, stats));
@@ -524,7 +536,7 @@ static void stats_run(struct sim *sim, struct sim_event *event)
         bool is_slow = sim->now_ns < node->disk_slow_until_ns;
         stats.storage.write_stopped = is_slow && node->disk_slow_factor > 64;
         stats.storage.write_delayed_rate = is_slow && node->disk_slow_factor > 8 ? 1 << 20 : 0;
-        stats.disk_wait_ms = sim->now_ns < node->syncs_hang_until_ns ? 1000 : 0;
+        stats.disk_wait_ms = disk_wait_ms(sim, node);
         if (is_short) {
             /* Excuse: A report of low disk space counts as a fault for SHORTAGE_MS. The node
              * refuses writes for three seconds and until the next report, and then tells its peers.
@@ -866,7 +878,11 @@ static void sync_begin(struct sim *sim, struct sim_node *node)
         node->disk->markers[MARKER_SYNCING] = node->disk->markers[MARKER_COMMITTED];
         node->syncing_max = node->applied_max;
         uint64_t delay_ns = delay_draw(&sim->swarm.disk_sync, &sim->prng);
-        sim_after(sim, &node->disk->sync, slowed(sim, node, delay_ns) + sim->swarm.sync_delay_ns);
+        delay_ns = slowed(sim, node, delay_ns) + sim->swarm.sync_delay_ns;
+        if (node->syncs_slowed_ns != 0) {
+            delay_ns += sim->swarm.slow_sync_ns;
+        }
+        sim_after(sim, &node->disk->sync, delay_ns);
     }
 }
 
@@ -1136,7 +1152,7 @@ void disk_end_faults(struct sim *sim, unsigned index)
     struct sim_node *node = &sim->nodes[index];
     node_disk_short(sim, index, 0);
     node->disk_slow_until_ns = node->read_error_until_ns = node->read_corrupt_until_ns = 0;
-    node->syncs_hang_until_ns = node->reads_hang_until_ns = 0;
+    node->syncs_hang_until_ns = node->reads_hang_until_ns = node->syncs_slowed_ns = 0;
     if (sim_is_pending(&node->disk->sync)) {
         sim_after(sim, &node->disk->sync, 0);
     }

@@ -54,6 +54,8 @@ struct sim_node {
     uint64_t disk_slow_until_ns;
     unsigned disk_slow_factor;
     uint64_t syncs_hang_until_ns, reads_hang_until_ns;
+    uint64_t
+        syncs_slowed_ns; /* Since when each sync takes the swarm's slow_sync_ns longer, or 0. */
     /* The disk has `disk_free` bytes free until that time. */
     uint64_t disk_short_until_ns, disk_free;
     uint64_t read_error_until_ns, read_corrupt_until_ns;
