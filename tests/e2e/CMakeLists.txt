@@ -97,6 +97,7 @@ if(TARGET ringfort)
   end_to_end(region_changes waits 15 cluster/region_changes.py)
   end_to_end(operator_view waits 32 cluster/operator_view.py)
   end_to_end(hung_disk waits 15 disk/hung_disk.py $<TARGET_FILE:stall>)
+  end_to_end(slow_disk waits 30 disk/slow_disk.py $<TARGET_FILE:crash_shim>)
   end_to_end(metrics waits 20 cluster/metrics.py $<TARGET_FILE:stall>)
   add_test(NAME alert_rules
     COMMAND promtool test rules ${CMAKE_SOURCE_DIR}/packaging/prometheus/alerts_test.yml)
