@@ -717,6 +717,11 @@ static void report_stats(void *context)
         stats.disk_free_bytes -= MIN(disk_unwritten_bytes(&server->disk), stats.disk_free_bytes);
     }
     stats.disk_wait_ms = disk_watch(&server->disk);
+    /* Under heavy writes, RocksDB often stops them for a moment, until a flush has ended. The queue
+     * of commits bridges that, whereas the core would refuse writes until the next report. */
+    stats.storage.write_stopped &=
+        stats.storage.has_corrupt_file ||
+        stats.disk_wait_ms >= node_options(server->node)->request_timeout_ms;
     stats.fsyncs = disk_fsyncs(&server->disk);
     stats.steps = server->steps;
     stats.traces_written = server->traces.written_count;

@@ -231,7 +231,7 @@
         "ringfort_storage_errors_total", \
         "Background errors of RocksDB, including compactions that ran out of space.") \
     SAMPLED(storage_write_stopped, shell->storage.write_stopped, GAUGE, RINGFORT, NULL, \
-        "1 while RocksDB stops writes.") \
+        "1 while RocksDB has stopped writes for longer than a request can wait.") \
     SAMPLED(storage_write_delayed_rate, shell->storage.write_delayed_rate, GAUGE, RINGFORT, NULL, \
         "The bytes per second to which RocksDB limits writes, or 0 without a stall.") \
     SAMPLED(write_stalled, view->is_write_stalled, GAUGE, NONE, "ringfort_storage_write_stalled", \
