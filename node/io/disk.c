@@ -23,7 +23,7 @@ enum {
     PROBE_IDLE_MS = 500,      /* After so long without a sync, a thread tests the disk. */
     LATE_MS = 100,            /* See tries_memory. */
     PROBE_READ_MS = 10,       /* While reads take so long, a worker tests them. */
-    OTHER_WORKERS = 2,        /* Of libuv's pool, for upkeep.h and trace_file.h. */
+    OTHER_WORKERS = 3,        /* Of libuv's pool: upkeep.h, trace_file.h and tls_reload.h. */
 };
 
 #define LARGEST_RECORD BYTES_LITERAL("largest-record")

@@ -95,7 +95,7 @@ struct disk {
     bool is_stopping;
 };
 
-/* Give libuv's pool one thread for each running task and two for other work, unless
+/* Give libuv's pool one thread for each running task and three for other work, unless
  * UV_THREADPOOL_SIZE is set. Its default of four threads would keep only four reads in flight. Call
  * this before any thread is started. */
 void disk_size_thread_pool(void);

@@ -943,7 +943,7 @@ static bool open_ports(struct server *server, bool has_peers)
     const struct certificate *certificate =
         options->tls.cert_file[0] != '\0' ? &server->tls.certificate : NULL;
 
-    return tls_reload_init(&server->tls, &server->log, options) &&
+    return tls_reload_init(&server->tls, &server->loop.uv, &server->log, options) &&
            client_set_listen(&server->clients, certificate) == OK &&
            (!has_peers || peers_listen(server) == OK) &&
            http_listen(&server->http, options->http_listen,

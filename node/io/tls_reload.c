@@ -21,11 +21,12 @@ static void log_certificate(struct tls_reload *reload, const char *prefix)
     reload->last_error[0] = '\0';
 }
 
-bool tls_reload_init(struct tls_reload *reload, struct log *log, const struct options *options)
+bool tls_reload_init(struct tls_reload *reload, uv_loop_t *uv, struct log *log,
+                     const struct options *options)
 {
     char error[TLS_ERROR_SIZE];
 
-    *reload = (struct tls_reload){.log = log};
+    *reload = (struct tls_reload){.uv = uv, .log = log};
     if (options->tls.cert_file[0] == '\0') {
         return true;
     }
@@ -42,27 +43,71 @@ bool tls_reload_init(struct tls_reload *reload, struct log *log, const struct op
 
 void tls_reload_release(struct tls_reload *reload)
 {
+    ASSERT(!reload->is_running);
     certificate_release(&reload->certificate);
 }
 
-static void reload_files(struct tls_reload *reload)
+static void run_job(uv_work_t *work)
 {
-    const struct options_tls options = reload->certificate.options;
-    char error[TLS_ERROR_SIZE];
+    struct tls_reload_job *job = CONTAINER_OF(work, struct tls_reload_job, work);
+    const struct options_tls options = job->certificate.options;
 
-    if (certificate_load(&reload->certificate, &options, error)) {
+    job->reads_files = job->reads_files || certificate_is_due(&job->certificate);
+    job->is_loaded = job->reads_files && certificate_load(&job->certificate, &options, job->error);
+}
+
+static void start_job(struct tls_reload *reload);
+
+static void adopt_result(struct tls_reload *reload)
+{
+    const struct tls_reload_job *job = &reload->job;
+
+    certificate_release(&reload->certificate);
+    reload->certificate = job->certificate;
+    if (job->is_loaded) {
         log_certificate(reload, "reloaded tls-cert-file");
-    } else if (strcmp(error, reload->last_error) != 0) {
-        log_change(reload->log, LOG_ERROR, "%s; the previous certificate stays in use", error);
-        memcpy(reload->last_error, error, strlen(error) + 1);
+    } else if (job->reads_files && strcmp(job->error, reload->last_error) != 0) {
+        log_change(reload->log, LOG_ERROR, "%s; the previous certificate stays in use", job->error);
+        memcpy(reload->last_error, job->error, strlen(job->error) + 1);
     }
+}
+
+static void end_job(uv_work_t *work, int status)
+{
+    struct tls_reload *reload = work->data;
+
+    ASSERT(status == 0); /* Nothing is ever cancelled. */
+    reload->is_running = false;
+    if (reload->is_job_obsolete) {
+        certificate_release(&reload->job.certificate);
+    } else {
+        adopt_result(reload);
+    }
+    if (reload->is_requested) {
+        start_job(reload);
+    }
+}
+
+static void start_job(struct tls_reload *reload)
+{
+    if (reload->is_running) {
+        return;
+    }
+    reload->job = (struct tls_reload_job){.work.data = reload,
+                                          .certificate = certificate_copy(&reload->certificate),
+                                          .reads_files = reload->is_requested};
+    reload->is_running = true;
+    reload->is_requested = reload->is_job_obsolete = false;
+    int result = uv_queue_work(reload->uv, &reload->job.work, run_job, end_job);
+    ASSERT(result == 0);
 }
 
 void tls_reload_now(struct tls_reload *reload)
 {
     if (reload->certificate.context != NULL) {
         reload->last_error[0] = '\0';
-        reload_files(reload);
+        reload->is_requested = true;
+        start_job(reload);
     }
 }
 
@@ -75,6 +120,7 @@ bool tls_reload_with(void *context, const struct options_tls *options, struct bu
         buf_printf(error, "%s", text);
         return false;
     }
+    reload->is_job_obsolete = true;
     log_certificate(reload, "reloaded tls-cert-file");
     return true;
 }
@@ -84,9 +130,7 @@ void tls_reload_tick(struct tls_reload *reload)
     if (reload->certificate.context == NULL) {
         return;
     }
-    if (certificate_is_due(&reload->certificate)) {
-        reload_files(reload);
-    }
+    start_job(reload);
     if (--reload->ticks_until_warning == 0) {
         log_certificate(reload, "tls-cert-file");
     }

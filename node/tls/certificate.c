@@ -112,6 +112,14 @@ bool certificate_load(struct certificate *certificate, const struct options_tls 
     return true;
 }
 
+struct certificate certificate_copy(const struct certificate *certificate)
+{
+    int result = SSL_CTX_up_ref(certificate->context);
+
+    ASSERT(result == 1);
+    return *certificate;
+}
+
 void certificate_release(struct certificate *certificate)
 {
     tls_context_free(certificate->context);

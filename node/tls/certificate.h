@@ -24,6 +24,8 @@ struct certificate {
  * still serve its peers. */
 MUST_CHECK bool certificate_load(struct certificate *certificate, const struct options_tls *options,
                                  char error[TLS_ERROR_SIZE]);
+/* Return a copy of a loaded certificate, which another thread may use. The caller releases it. */
+struct certificate certificate_copy(const struct certificate *certificate);
 /* Free the context. */
 void certificate_release(struct certificate *certificate);
 /* Return whether the files should be loaded again. Call once a second. A change counts once the
