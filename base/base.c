@@ -1,5 +1,7 @@
 #include "base/base.h"
 
+#include "base/abort.h"
+
 #include <malloc.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -16,15 +18,17 @@ static atomic_size_t mem_live;
 
 void assert_failed(const char *condition, const char *file, int line, const char *function)
 {
-    fprintf(stderr, "%s:%d: %s: broken invariant: %s\n", file, line, function, condition);
-    abort();
+    char text[1024];
+
+    snprintf(text, sizeof(text), "%.200s:%d: %.100s: broken invariant: %.600s\n", file, line,
+             function, condition);
+    abort_with(text);
 }
 
 static void abort_if(bool is_out_of_memory)
 {
     if (is_out_of_memory) {
-        fputs("out of memory\n", stderr);
-        abort();
+        abort_with("out of memory\n");
     }
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/abort.h"
 #include "base/mutant.h"
 #include "base/time_units.h"
 
@@ -148,7 +149,8 @@ void __assert_fail(const char *assertion, const char *file, unsigned line, const
                  reason_of_lost_write(error));
         watcher.on_failed_file(watcher.context, message);
     }
-    fprintf(stderr, "ringfort: %s:%u: %s: Assertion `%s' failed.\n", file, line, function,
-            assertion);
-    abort();
+    char text[1024];
+    snprintf(text, sizeof(text), "ringfort: %.200s:%u: %.300s: Assertion `%.400s' failed.\n", file,
+             line, function, assertion);
+    abort_with(text);
 }

@@ -65,8 +65,8 @@ IMPURE = set(
     puts pwrite pwrite64 rand rand_r random read recv recvfrom recvmsg secure_getenv select send sendmsg
     sendto sleep socket srand srandom stderr stdin stdout syscall time usleep vfprintf vprintf write""".split()
 )
-# base.c prints a failed assertion before it aborts, and counts the heap memory of the process.
-ALLOWED_IN_BASE = {"fprintf", "fputs", "fwrite", "stderr", "mem_live"}
+# abort.c prints a last line before it aborts, and base.c counts the heap memory of the process.
+ALLOWED_IN_BASE = {"base/abort.c": {"fputs", "stderr", "abort_writer"}, "base/base.c": {"mem_live"}}
 
 # Macros that evaluate an argument twice or not at all, and what such an argument must not contain:
 # an assignment, or a call that by its name changes a state or reads a changing one.
@@ -302,7 +302,7 @@ def check_header(source, own, sources):
 
 
 def check_purity(source, own):
-    allowed = ALLOWED_IN_BASE if source.path == "base/base.c" else set()
+    allowed = ALLOWED_IN_BASE.get(source.path, set())
     for symbol in sorted(own.used):
         name = re.sub(r"^__|_chk$", "", symbol)
         if name not in allowed and (name in IMPURE or re.match(r"(pthread|uv|rocksdb|storage)_", name)):

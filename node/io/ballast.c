@@ -1,5 +1,6 @@
 #include "node/io/ballast.h"
 
+#include "node/io/log_output.h"
 #include "storage/rocks.h"
 #include "storage/storage.h"
 
@@ -215,6 +216,7 @@ static void restart_process(void)
     sigset_t none;
 
     if (command != NULL) {
+        log_output_flush();
         sigemptyset(&none);
         pthread_sigmask(SIG_SETMASK, &none, NULL); /* This may be one of RocksDB's threads. */
         execv("/proc/self/exe", command);

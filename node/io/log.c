@@ -1,6 +1,5 @@
 #include "node/io/log.h"
 
-#include <poll.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -11,26 +10,29 @@
 #include "base/hash.h"
 #include "base/json.h"
 #include "base/time_units.h"
+#include "node/io/log_output.h"
 
 _Static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "the two enums of log levels must match");
 _Static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "the two enums of log levels must match");
+
+/* Audit lines leave room for the last line of the process. */
+enum { AUDIT_WAITING_SIZE_MAX = LOG_OUTPUT_SIZE - 8 * LOG_LINE_MAX };
 
 static const char *const LEVELS[] = {"debug", "info", "warning", "error", "info"};
 
 void log_init(struct log *log, const struct options *options)
 {
     memset(log, 0, sizeof(*log));
-    log->fd = STDERR_FILENO;
-    log->options = options;
-    buf_init(&log->backlog, SIZE_MAX);
+    log->node_name = options->node_name;
+    pthread_mutex_init(&log->mutex, NULL);
+    log_configure(log, options);
 }
 
-/* Return whether the output is a pipe or terminal that has had no room for `wait_ms`. */
-static bool would_block(const struct log *log, int wait_ms)
+void log_configure(struct log *log, const struct options *options)
 {
-    struct pollfd out = {.fd = log->fd, .events = POLLOUT};
-
-    return poll(&out, 1, wait_ms) == 0;
+    atomic_store_explicit(&log->level, (enum log_level)options->log_level, memory_order_relaxed);
+    atomic_store_explicit(&log->is_json, options->log_format == LOG_FORMAT_JSON,
+                          memory_order_relaxed);
 }
 
 /* Return a line with its time and its newline. The caller releases it. */
@@ -46,78 +48,53 @@ static struct buf format_line(const struct log *log, enum log_level level, const
              (int)(now.tv_nsec / (long)NS_PER_MS) % 1000);
     struct buf line;
     buf_init(&line, SIZE_MAX);
-    if (log->options->log_format == LOG_FORMAT_JSON) {
+    if (log->is_json) {
         json_begin_object(&line, NULL);
         json_put_text(&line, "time", when);
         json_put_text(&line, "level", LEVELS[level]);
-        json_put_text(&line, "node", log->options->node_name);
+        json_put_text(&line, "node", log->node_name);
         json_put_text(&line, "text", text);
         json_end_object(&line);
     } else {
-        buf_printf(&line, "%s %s %s %s", when, LEVELS[level], log->options->node_name, text);
+        buf_printf(&line, "%s %s %s %s", when, LEVELS[level], log->node_name, text);
     }
     buf_put_u8(&line, '\n');
     return line;
 }
 
-/* Write a line with one write(2), so that the lines of several processes do not mix. */
-static void write_bytes(const struct log *log, struct bytes line)
+/* Return false if the line was dropped, because more than `size_max` bytes would be waiting. */
+static bool write_line(const struct log *log, enum log_level level, const char *text,
+                       size_t size_max)
 {
-    ssize_t written = write(log->fd, line.data, line.size);
-
-    (void)written; /* A write error cannot be reported anywhere. */
-}
-
-/* Return false if the line was dropped. */
-static bool write_line(const struct log *log, enum log_level level, const char *text)
-{
-    if (would_block(log, 0 /* wait_ms */)) {
-        return false;
-    }
     struct buf line = format_line(log, level, text);
-    write_bytes(log, buf_bytes(&line));
+    bool is_queued = log_output_put(buf_bytes(&line), size_max);
+
     buf_release(&line);
-    return true;
+    return is_queued;
 }
 
-static void write_backlog(struct log *log, int wait_ms)
+static void report_lost(struct log *log)
 {
-    struct buf *backlog = &log->backlog;
-    size_t at = 0;
+    char notice[128];
 
-    while (at < backlog->size && !would_block(log, wait_ms)) {
-        const uint8_t *end = memchr(backlog->data + at, '\n', backlog->size - at);
-        size_t size = (size_t)(end + 1 - backlog->data) - at;
-        write_bytes(log, (struct bytes){backlog->data + at, size});
-        at += size;
+    if (log->lost == 0) {
+        return;
     }
-    if (at == backlog->size) {
-        buf_release(backlog);
-        buf_init(backlog, SIZE_MAX);
-    } else if (at > 0) {
-        buf_consume(backlog, at);
+    snprintf(notice, sizeof(notice),
+             "%llu log lines were dropped because the output was not being read",
+             (unsigned long long)log->lost);
+    /* Wait for ample room, or a notice would take the place of each line that is written. */
+    if (write_line(log, LOG_WARNING, notice, LOG_WAITING_SIZE_MAX / 2)) {
+        log->lost = 0;
     }
 }
 
 static void write_or_count(struct log *log, enum log_level level, const char *text)
 {
-    char notice[128];
+    size_t size_max = level == LOG_AUDIT ? AUDIT_WAITING_SIZE_MAX : LOG_WAITING_SIZE_MAX;
 
-    if (level == LOG_AUDIT && log->backlog.size < LOG_BACKLOG_SIZE_MAX) {
-        struct buf line = format_line(log, level, text);
-        buf_put_bytes(&log->backlog, buf_bytes(&line));
-        buf_release(&line);
-        write_backlog(log, 0 /* wait_ms */);
-        return;
-    }
-    write_backlog(log, 0 /* wait_ms */);
-    snprintf(notice, sizeof(notice),
-             "%llu log lines were dropped because the output was not being read",
-             (unsigned long long)log->lost);
-    if (log->lost > 0 && write_line(log, LOG_WARNING, notice)) {
-        log->lost = 0;
-    }
-    log->lost += !write_line(log, level, text);
+    report_lost(log);
+    log->lost += !write_line(log, level, text, size_max);
 }
 
 static uint64_t now_ms(void)
@@ -200,7 +177,7 @@ static void format_text(char text[LOG_LINE_MAX], const char *format, va_list arg
 
 void log_line(struct log *log, enum log_level level, const char *format, ...)
 {
-    if (level < (enum log_level)log->options->log_level) {
+    if (level < log->level) {
         return;
     }
     char text[LOG_LINE_MAX];
@@ -208,9 +185,11 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
     va_start(arguments, format);
     format_text(text, format, arguments);
     va_end(arguments);
+    pthread_mutex_lock(&log->mutex);
     if (level == LOG_AUDIT || !is_repeated(log, level, text)) {
         write_or_count(log, level, text);
     }
+    pthread_mutex_unlock(&log->mutex);
 }
 
 void log_limited(struct log *log, struct log_limit *limit, enum log_level level, const char *format,
@@ -234,7 +213,7 @@ void log_limited(struct log *log, struct log_limit *limit, enum log_level level,
 
 void log_change(struct log *log, enum log_level level, const char *format, ...)
 {
-    if (level < (enum log_level)log->options->log_level) {
+    if (level < log->level) {
         return;
     }
     char text[LOG_LINE_MAX];
@@ -242,20 +221,25 @@ void log_change(struct log *log, enum log_level level, const char *format, ...)
     va_start(arguments, format);
     format_text(text, format, arguments);
     va_end(arguments);
+    pthread_mutex_lock(&log->mutex);
     write_or_count(log, level, text);
+    pthread_mutex_unlock(&log->mutex);
 }
 
 void log_tick(struct log *log, bool all)
 {
-    enum { EXIT_WAIT_MS = 1000 };
-
-    write_backlog(log, all ? EXIT_WAIT_MS : 0);
+    pthread_mutex_lock(&log->mutex);
+    report_lost(log);
     uint64_t now = now_ms();
     for (size_t i = 0; i < LOG_RECENT_COUNT; i++) {
         struct log_recent *recent = &log->recent[i];
         if (recent->hash != 0 && (all || now - recent->since_ms >= 1000)) {
             recent_end(log, recent);
         }
+    }
+    pthread_mutex_unlock(&log->mutex);
+    if (all) {
+        log_output_flush();
     }
 }
 
@@ -267,7 +251,8 @@ static void last_line(const struct log *log, const char *format, va_list argumen
         pause(); /* Another thread is ending the process. */
     }
     format_text(text, format, arguments);
-    (void)write_line(log, LOG_ERROR, text);
+    (void)write_line(log, LOG_ERROR, text, LOG_OUTPUT_SIZE);
+    log_output_flush();
 }
 
 void log_last(const struct log *log, const char *format, ...)

@@ -305,6 +305,7 @@ static void step(struct server *server, struct event *event)
     step_profile_enter(&server->profile, work_of_event(event->type), NULL);
     struct effects effects;
     node_step(server->node, event, &effects);
+    log_configure(&server->log, node_options(server->node)); /* CONFIG SET may have run. */
     for (size_t i = 0; i < effects.count; i++) {
         execute(server, &effects.items[i]);
     }
@@ -459,7 +460,7 @@ static bool knows_peers(struct server *server)
     return has_founders || knows_cluster(server);
 }
 
-/* Create the core. Clients and the log use its copy of the options, which CONFIG SET changes. */
+/* Create the core. Clients use its copy of the options, which CONFIG SET changes. */
 static void create_node(struct server *server)
 {
     if (!script_timer_init()) {
@@ -476,7 +477,6 @@ static void create_node(struct server *server)
     node_set_profile(server->node, &server->profile);
     node_set_tls_loader(server->node, (struct tls_loader){tls_reload_with, &server->tls});
     server->clients.options = server->http.host.options = node_options(server->node);
-    server->log.options = node_options(server->node);
 }
 
 static void start_node(struct server *server)
@@ -515,7 +515,6 @@ static void restart_with_empty_store(struct server *server)
         log_fatal(&server->log, "this node cannot start without a store");
     }
     disk_attach(&server->disk, server->datadir.storage, &server->datadir.file, server->datadir.shm);
-    server->log.options = server->options;
     node_free(server->node);
     create_node(server);
     join_if_needed(server);
@@ -823,7 +822,6 @@ static void server_finish(struct server *server)
     peer_set_release(&server->peers);
     log_tick(&server->log, true /* all */);
     log_line(&server->log, LOG_INFO, "stopped");
-    server->log.options = server->options;
     node_free(server->node);
 }
 

@@ -251,7 +251,10 @@ def exceeding_the_input_limit_returns_an_error(binary):
             except ConnectionError as problem:
                 ended = problem
         check(ended is not None, "the connection is closed")
-        check("closed: its pipeline exceeds the buffer limits" in read_text(cluster[0].log), "the log gives the reason")
+        wait_until(
+            lambda: "closed: its pipeline exceeds the buffer limits" in read_text(cluster[0].log),
+            "the log gives the reason",
+        )
 
 
 def start_as_durable(cluster, name, *more):

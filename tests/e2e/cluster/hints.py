@@ -182,7 +182,7 @@ def a_full_fallback_refuses(cluster):
         reported = hints(holder)
         check_equal(reported["hints_pending"], fit, f"hints within {limit} bytes")
         check_equal(reported["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
-        check("hint storage is full" in read_text(holder.log), "the log reports it")
+        wait_until(lambda: "hint storage is full" in read_text(holder.log), "the log reports it")
         bring_back(cluster, down)
         wait_drained(cluster)
     # Anti-entropy delivers the writes whose hints were refused.

@@ -189,7 +189,7 @@ def two_processes_with_one_id_are_refused_until_one_is_gone(left, _):
     left.wait_all_live()
     wait_until(lambda: serves(node.port, 5), lambda: f"the original serves:\n{tail(node.log)}")
     check_twin_is(left, 5)
-    check("data loss detected: " in read_text(node.log), "it knows that it has missed something")
+    wait_until(lambda: "data loss detected: " in read_text(node.log), "it knows that it has missed something")
 
 
 def the_original_survives_a_copy_that_was_there_first(left, _):
@@ -208,7 +208,7 @@ def the_original_survives_a_copy_that_was_there_first(left, _):
     wait_until(lambda: serves(node.port, 7), lambda: f"the original serves again:\n{tail(node.log)}")
     left.wait_all_live()
     check_twin_is(left, 7)
-    check("data loss detected: " in read_text(node.log), "it knows that it has missed something")
+    wait_until(lambda: "data loss detected: " in read_text(node.log), "it knows that it has missed something")
 
 
 def a_duplicate_id_seen_by_one_member_is_refused_by_all(left, _):

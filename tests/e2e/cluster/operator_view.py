@@ -129,7 +129,7 @@ def a_replica_is_dropped_only_by_force(cluster):
     with cluster[0].connect() as connection:
         check("--force" in connection.call("RF.REMOVE", "n3"), "RF.REMOVE is refused")
         wait_until(lambda: isinstance(connection.call("RF.LEAVE", "n3", "FORCE"), int), "the leave is agreed")
-    check("RF.LEAVE n3 FORCE" in read_text(cluster[0].log), "the request is logged")
+    wait_until(lambda: "RF.LEAVE n3 FORCE" in read_text(cluster[0].log), "the request is logged")
     wait_until(lambda: "n3 is leaving" in read_text(cluster[1].log), "every member logs the change")
 
 

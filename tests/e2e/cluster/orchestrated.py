@@ -118,7 +118,7 @@ def the_first_process_of_a_container_stops_while_it_waits_to_join(nodes):
     node = nodes.nodes[4]
     nodes.start(4, prefix=[*END_WITH_PARENT, *unshare])
     wait_until(lambda: "to admit this node" in read_text(node.log), "n4 waits to join")
-    check("pid 1:" in read_text(node.log), "n4 is the first process")
+    wait_until(lambda: "pid 1:" in read_text(node.log), "n4 is the first process")
     os.kill(int(read_text(f"/proc/{node.pid}/task/{node.pid}/children")), signal.SIGTERM)
     node.wait_end(status=128 + signal.SIGTERM)
 
@@ -140,7 +140,7 @@ def lose_directory(nodes, **options):
     nodes.start(0, **options)
     nodes.settle(3)
     check_equal(nodes.call(0, "GET", "key"), b"value", "GET")
-    check("to admit this node" in read_text(nodes.nodes[0].log), "n0 has joined")
+    wait_until(lambda: "to admit this node" in read_text(nodes.nodes[0].log), "n0 has joined")
 
 
 def an_initial_member_can_return_by_a_join_to_the_first_configuration(nodes):

@@ -207,7 +207,7 @@ def a_transfer_without_a_quorum_is_cut_off(cluster):
     cluster[1].kill()
     check(not client.file.read().endswith(mark), "the connection is closed before the mark")
     client.close()
-    check("SYNC of client" in read_text(cluster[0].log), "the log has the reason")
+    wait_until(lambda: "SYNC of client" in read_text(cluster[0].log), "the log has the reason")
     for node in cluster.nodes[1:]:
         node.start()
     cluster.wait_all_live()

@@ -291,8 +291,7 @@ def writes_resume_without_a_restart(cluster):
     with cluster[2].connect(30) as connection:
         for i in range(20):
             check_equal(set_key(cluster, connection, f"after:{i}"), "OK", "SET through n3")
-    output = read_text(cluster[2].log)
-    check("this node accepts writes again" in output, "n3's log reports it")
+    wait_until(lambda: "this node accepts writes again" in read_text(cluster[2].log), "n3's log reports it")
     audit(cluster, cluster)
 
 
@@ -308,7 +307,7 @@ def a_disk_without_inodes_is_full_too(cluster):
         return room_of(cluster[2]) == "full"
 
     wait_until(sees_it, "n3 sees that no file can be made")
-    check("0 MB free (or no inodes)" in read_text(cluster[2].log), "n3's log reports it")
+    wait_until(lambda: "0 MB free (or no inodes)" in read_text(cluster[2].log), "n3's log reports it")
     with cluster[2].connect() as connection:
         check_equal(set_key(cluster, connection, "no inodes"), "OK", "SET through n3")
     audit(cluster, [cluster[2]])

@@ -298,8 +298,8 @@ def a_store_with_corrupt_metadata_is_set_aside(cluster, given):
     check_equal(corrupt(given, node, "own", "commit"), 1, "records that are spoilt")
     log_from = len(read_text(node.log))
     restart(cluster, node)
-    check(
-        "a record of the last commit cannot be read): it was moved to" in read_text(node.log)[log_from:],
+    wait_until(
+        lambda: "a record of the last commit cannot be read): it was moved to" in read_text(node.log)[log_from:],
         f"the log reports it:\n{read_text(node.log)[log_from:]}",
     )
     values_are_served(cluster, NAMES["stay"], "=3")

@@ -142,7 +142,7 @@ def a_single_node_goes_on(cluster):
     lose_power(cluster[0])
     cluster[0].start()
     cluster[0].wait_serving()
-    check(DETECTED in read_text(cluster[0].log), "the node warns")
+    wait_until(lambda: DETECTED in read_text(cluster[0].log), "the node warns")
     check_equal(call(cluster[0], "INCR", "n"), 2, "INCR")
 
 

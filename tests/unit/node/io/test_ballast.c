@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "config/options.h"
+#include "node/io/log_output.h"
 #include "storage/rocks.h"
 #include "tests/lib/unit.h"
 
@@ -39,7 +40,7 @@ static int ending(enum shortage shortage, const char *why)
         (void)snprintf(options.data_dir, sizeof(options.data_dir), shortage == NOW ? "." : "/proc");
         options.disk_reserve_bytes = UINT64_MAX / 2;
         log_init(&log_out, &options);
-        log_out.fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
+        log_output_redirect(open("/dev/null", O_WRONLY | O_CLOEXEC));
         if (shortage == EARLIER) {
             ballast_ensure(&options, options.disk_reserve_bytes - 1);
         }

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "config/options.h"
+#include "node/io/log_output.h"
 #include "node/node.h"
 #include "ring/membership/feature_level.h"
 #include "storage/rocks_blobs.h"
@@ -18,6 +19,7 @@
 static char directory[64];
 static struct options options;
 static struct log log_out;
+static int log_fd;
 static struct datadir datadir;
 
 static int remove_one(const char *path, const struct stat *status, int type, struct FTW *at)
@@ -53,12 +55,14 @@ static void begin(const char *current)
     (void)snprintf(options.data_dir, sizeof(options.data_dir), "%s", directory);
     options.disk_reserve_bytes = 0;
     log_init(&log_out, &options);
-    log_out.fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
+    log_fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
+    log_output_redirect(log_fd);
 }
 
 static void end(void)
 {
-    close(log_out.fd);
+    log_output_flush();
+    close(log_fd);
     ck_assert_int_eq(nftw(directory, remove_one, 8, FTW_DEPTH | FTW_PHYS), 0);
 }
 
@@ -140,9 +144,11 @@ TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
     char path[128], text[2048] = "";
 
     begin("MANIFEST-000001\n");
-    close(log_out.fd);
+    log_output_flush();
+    close(log_fd);
     (void)snprintf(path, sizeof(path), "%s/log", directory);
-    log_out.fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    log_fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    log_output_redirect(log_fd);
     options.disk_reserve_bytes = UINT64_MAX / 2;
     ck_assert(datadir_open(&datadir, &log_out, &options));
     static uint64_t shrinkage[STORAGE_RANGES_COUNT];
@@ -155,7 +161,7 @@ TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
     commit_marker_close(&datadir.file);
     commit_shm_close(datadir.shm);
     log_tick(&log_out, true /* all */);
-    ck_assert_int_gt(pread(log_out.fd, text, sizeof(text) - 1, 0), 0);
+    ck_assert_int_gt(pread(log_fd, text, sizeof(text) - 1, 0), 0);
     const char *output = strstr(text, "frees no space until ");
     ck_assert_msg(output != NULL && strstr(output, "compaction has resumed") != NULL, "%s", text);
     end();
@@ -199,8 +205,10 @@ static void outgrow_filters(bool during_compact)
 
     begin("MANIFEST-000001\n");
     ck_assert_int_eq(pipe2(ends, O_NONBLOCK | O_CLOEXEC), 0);
-    close(log_out.fd);
-    log_out.fd = ends[1];
+    log_output_flush();
+    close(log_fd);
+    log_fd = ends[1];
+    log_output_redirect(log_fd);
     options.cache_bytes = 64 << 10;
     ck_assert(datadir_open(&datadir, &log_out, &options));
     if (during_compact) {
@@ -218,6 +226,7 @@ static void outgrow_filters(bool during_compact)
     while (rocks_needs_reopen(datadir.storage) || rocks_needs_rewrite(datadir.storage)) {
         tick();
     }
+    log_output_flush();
     ck_assert_int_gt(read(ends[0], text, sizeof(text) - 1), 0);
     close(ends[0]);
     ck_assert_ptr_nonnull(strstr(text, "to reopen its store"));
