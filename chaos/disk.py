@@ -1,11 +1,16 @@
-"""The disk faults of a node. chaos/preload/shim.c is preloaded into the node, and obeys a file that both sides map."""
+"""The disk faults of a node. chaos/preload/shim.c is preloaded into the node, and obeys a file that both sides map.
 
+A disk that hangs is a real device where one can be mounted. Elsewhere, the shim blocks the syncs.
+"""
+
+import contextlib
 import ctypes
 import glob
 import mmap
 import os
 
 from chaos.support.checks import check
+from chaos.support.device import Device
 from chaos.support.shim import Control
 
 
@@ -16,9 +21,18 @@ class Disk:
         self.directory = directory
         self.path = f"{directory}.disk"
         self.usual_delay_s = 0
+        self.device = None
         with open(self.path, "w+b") as file:
             file.truncate(ctypes.sizeof(Control))
             self.control = Control.from_buffer(mmap.mmap(file.fileno(), 0))
+
+    def mount_device(self):
+        """Put the directory, which must be empty, on a real device if that is possible."""
+        self.device = Device.mount(self.directory)
+
+    def close(self):
+        if self.device:
+            self.device.close()
 
     def environment(self):
         """Return the variables for the shim. Its journal serves only to reconstruct power failures."""
@@ -33,7 +47,21 @@ class Disk:
         self.set_delay(seconds)
 
     def hang(self):
-        self.control.is_hung = 1
+        if self.device:
+            self.control.is_real = 1
+            self.device.hang()
+        else:
+            self.control.is_hung = 1
+
+    @contextlib.contextmanager
+    def responding(self):
+        """Interrupt the hang of a real device. A killed process cannot end while it waits for one."""
+        was_hung = self.device and self.device.is_hung
+        if was_hung:
+            self.device.restore()
+        yield
+        if was_hung:
+            self.device.hang()
 
     def fill(self):
         self.control.free_bytes = 0
@@ -41,6 +69,9 @@ class Disk:
 
     def restore(self):
         self.set_delay(self.usual_delay_s)
+        if self.device:
+            self.device.restore()
+        self.control.is_real = 0
         self.control.is_hung = 0
         self.control.is_limited = 0
 

@@ -52,7 +52,7 @@ STEPS = {
     "thaw": ("thaw NODES", "Continue frozen nodes."),
     "clock": ("clock NODES +TIME|-TIME", "Set the wall clock of nodes ahead or behind."),
     "slow-disk": ("slow-disk NODES TIME", "Make each sync take this long."),
-    "hang-disk": ("hang-disk NODES", "Block all syncs."),
+    "hang-disk": ("hang-disk NODES", "Make the disk stop responding."),
     "fill-disk": ("fill-disk NODES", "Take away all free disk space."),
     "flip-bit": ("flip-bit NODES", "Change one bit in a data file. `heal` runs `ringfort repair`."),
     "compact": ("compact NODES", "Rewrite the data files. A node must repair a changed bit that it finds in this way."),
@@ -620,6 +620,7 @@ class Reader:
         return (nodes,)
 
     def read_hang_disk(self, words):
+        self.plan.needs.add("devices")
         return self.read_disk_fault(words, self.hung)
 
     def read_fill_disk(self, words):

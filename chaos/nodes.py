@@ -142,6 +142,11 @@ class LabNode(ChaosNode):
         prefix = [*space.prefix(), "setpriv", "--pdeathsig", "KILL"]
         self.launch([*self.preloaded(), *self.command()], prefix, start_new_session=True)  # Ctrl-C is for this program.
 
+    def kill(self):
+        self.signal(signal.SIGKILL)
+        with self.disk.responding() if self.disk else contextlib.nullcontext():
+            self.wait_end(status=None)
+
     def terminate(self, *seconds):
         """Shut the node down. One that has only just been started must first install its signal handler."""
 
@@ -284,6 +289,7 @@ class Cluster:
         self.zones = {}  # Node index -> name.
         self.has_local_proxy = False  # The proxy also carries the links within a region, which slows them down.
         self.has_all_listeners = False  # The nodes also serve Redis Cluster and Sentinel clients.
+        self.wants_devices = False  # See Disk.mount_device.
         self.skew_library = skew_library
         self.has_clocks = skew_library is not None
         self.password = secrets.token_hex(8)
@@ -352,6 +358,8 @@ class Cluster:
             with os.fdopen(descriptor, "w") as file:
                 file.write(secrets.token_hex(32))
             self.nodes = [LabNode(self, index) for index in range(self.count)]
+            for node in self.nodes if self.wants_devices else []:
+                node.disk.mount_device()
             for node in self.members():
                 node.set_clock(self.clock_offset_s)
                 node.start()
@@ -407,12 +415,16 @@ class Cluster:
                 node.process.kill()  # Kill before thawing, so that the process does not run again.
                 if node.freezer is not None:
                     node.thaw()
+                if node.disk:
+                    node.disk.restore()
                 node.process.wait()
             if node.freezer is not None:
                 remove_freezer(node.freezer)
             # A marker that another user's node has left can have the same name, because inode numbers are reused.
             with contextlib.suppress(FileNotFoundError, PermissionError):
                 os.unlink(note_of(node.directory))
+            if node.disk:
+                node.disk.close()
         if self.proxy is not None:
             self.proxy.close()
         if self.lab is not None:

@@ -74,6 +74,7 @@ def own_cluster(binary, count, needs, options, checker, spares=0, regions=None, 
         disk_library=find_library(checker, "libcrash_shim.so") if "disks" in needs else None,
     )
     cluster.has_local_proxy = "local-proxy" in needs
+    cluster.wants_devices = "devices" in needs
     cluster.has_all_listeners = "application" in needs
     if plan is not None:
         cluster.node_regions, cluster.zones = plan.regions, plan.zones

@@ -271,6 +271,10 @@ static int sync_fd(const char *call, long number, int fd)
         while (__atomic_load_n(&shim.control->is_hung, __ATOMIC_SEQ_CST) != 0) {
             sleep_us(HUNG_POLL_US);
         }
+        if (__atomic_load_n(&shim.control->is_real, __ATOMIC_SEQ_CST) != 0) {
+            result = (int)syscall(number, fd);
+            error = errno;
+        }
     }
     shim_enter();
     if (!lies) {
