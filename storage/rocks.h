@@ -67,6 +67,13 @@ MUST_CHECK enum err rocks_open(const struct rocks_options *options, struct stora
  * NULL if the option is in effect or was not set. */
 const char *rocks_zero_fill_obstacle(struct storage *storage);
 
+/* Begin to measure the write stalls of the calling thread, in all stores. */
+void rocks_measure_stalls(void);
+/* Return for how many nanoseconds RocksDB has held back the commits of the calling thread since the
+ * last call, so that flushes and compactions could catch up. That happens under heavy writes on any
+ * disk. The result is 0 without rocks_measure_stalls. */
+uint64_t rocks_take_stall_ns(void);
+
 /* Take or release snapshot `number`, from 1 to STORAGE_SNAPSHOTS_MAX. A snapshot holds the commits
  * so far, and keeps their disk space in use. No scan of it may be running when it is released. */
 void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held);

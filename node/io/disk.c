@@ -22,6 +22,7 @@ enum {
     COLD_READS = 16,          /* See tries_memory. */
     PROBE_IDLE_MS = 500,      /* After so long without a sync, a thread tests the disk. */
     LATE_MS = 100,            /* See tries_memory. */
+    SAMPLE_MS = 800,          /* A shorter sample could consist of one unlucky sync. */
     PROBE_READ_MS = 10,       /* While reads take so long, a worker tests them. */
     OTHER_WORKERS = 3,        /* Of libuv's pool: upkeep.h, trace_file.h and tls_reload.h. */
 };
@@ -219,8 +220,10 @@ static void write_commits(struct disk *disk)
         commit_shm_note_written(disk->shm, (struct commit_id){write.sequence, write.marker.hash});
     }
     commit_write_release(&write);
+    uint64_t stall_ns = rocks_take_stall_ns();
     uv_mutex_lock(&disk->mutex);
-    disk_wait_add(&disk->writes, uv_hrtime() - disk->write_ns);
+    uint64_t took_ns = uv_hrtime() - disk->write_ns;
+    disk_wait_add(&disk->writes, took_ns - MIN(stall_ns, took_ns));
     uv_cond_signal(&disk->on_written);
     if (commit_queue_end_write(&disk->queue, &write)) {
         wake_loop(disk);
@@ -296,6 +299,7 @@ static void thread_main(void *context)
 {
     struct disk *disk = context;
 
+    rocks_measure_stalls();
     uv_mutex_lock(&disk->mutex);
     while (!disk->is_stopping) {
         bool writes = commit_queue_is_write_due(&disk->queue);
@@ -736,7 +740,7 @@ static uint64_t watch_reads(struct disk *disk)
     return wait_ns;
 }
 
-uint64_t disk_watch(struct disk *disk)
+static uint64_t sample_wait_ms(struct disk *disk)
 {
     uint64_t reads_ns = watch_reads(disk);
     uint64_t now_ns = uv_hrtime(), oldest_ns = now_ns;
@@ -750,7 +754,8 @@ uint64_t disk_watch(struct disk *disk)
     }
     uv_mutex_lock(&disk->mutex);
     uint64_t writes_ns = disk_wait_take(&disk->writes);
-    if (disk->queue.is_writing) {
+    /* Until a write has ended, it is unknown whether it waits for the disk or in a write stall. */
+    if (disk->queue.is_writing && now_ns >= disk->write_ns + NS_PER_SECOND) {
         oldest_ns = MIN(oldest_ns, disk->write_ns);
     }
     if (disk->is_syncing) {
@@ -762,6 +767,17 @@ uint64_t disk_watch(struct disk *disk)
     uv_mutex_unlock(&disk->mutex);
     disk->is_late = now_ns - oldest_ns >= LATE_MS * NS_PER_MS;
     return MAX(MAX(reads_ns, writes_ns), now_ns - oldest_ns) / NS_PER_MS;
+}
+
+uint64_t disk_watch(struct disk *disk)
+{
+    uint64_t now_ns = uv_hrtime();
+
+    if (now_ns - disk->sampled_ns >= SAMPLE_MS * NS_PER_MS) {
+        disk->sampled_ns = now_ns;
+        disk->wait_ms = sample_wait_ms(disk);
+    }
+    return disk->wait_ms;
 }
 
 bool disk_is_idle(const struct disk *disk)

@@ -62,6 +62,7 @@ struct disk {
     struct disk_wait reads;                        /* With their time in tasks_waiting. */
     uint64_t real_read_ns;                         /* The last result of `reads` that was not 0. */
     uint64_t probed_read_ns;       /* Of a probe that has ended since disk_watch(), or 0. */
+    uint64_t wait_ms, sampled_ns;  /* The last result of disk_watch(), and its time. */
     uint64_t cold_count;           /* Consecutive reads that needed a worker. */
     bool is_late;                  /* See tries_memory in disk.c. */
     size_t largest_size;           /* Of the records that were written or read. */
@@ -131,7 +132,9 @@ struct duration_histogram disk_fsyncs(struct disk *disk);
 void disk_check(struct disk *disk, const struct storage_stats *stats);
 /* Return how many milliseconds an operation on the disk takes. That is the largest of three times:
  * that of the writes and syncs which have finished since the last call, that of the reads (see
- * disk_wait.h), and the age of the oldest unfinished operation. Call this function once a second.
+ * disk_wait.h), and the age of the oldest unfinished operation. Write stalls of RocksDB are left
+ * out, unless one is still running after a second. Call this function at least once a second. Calls
+ * that come much sooner repeat the last result.
  *
  * The next call must also be able to judge a disk that has no load. If there has been no sync
  * lately, a thread therefore writes and syncs the commit marker again. If the reads have been slow,

@@ -392,6 +392,9 @@ static void watch_slow_reads(void)
     (void)disk_watch(&disk);
     ck_assert_uint_eq(disk.tasks_count, 0);
     disk_wait_add(&disk.reads, 450 * NS_PER_MS);
+    disk.sampled_ns = 0;
+    ck_assert_uint_ge(disk_watch(&disk), 450);
+    disk.sampled_ns = uv_hrtime(); /* An early call takes no sample, which would be empty. */
     ck_assert_uint_ge(disk_watch(&disk), 450);
     ck_assert_uint_eq(disk.tasks_count, 1);
 }
