@@ -728,11 +728,20 @@ bool store_is_unrecoverable(struct store *store, struct bytes key)
            !placement_has_other_copy(store->env, partition_of_key(store->env, key));
 }
 
-void store_erase(struct store *store, struct bytes key)
+static void delete_record(struct store *store, struct bytes key)
 {
     group_commit_put(store->commit, QUORUM_FAMILY_DATA, key_of_payload(&store->env->step, key),
                      NULL);
     group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, NULL);
+}
+
+void store_erase(struct store *store, struct bytes key)
+{
+    store->uncached_sequence = store->commit->sequence;
+    if (key_has_slot(key)) {
+        summary_note_written(store->summary, key);
+    }
+    delete_record(store, key);
 }
 
 /* Rewrite the record from the cache, whose copy is still valid, or else delete it. */
@@ -766,7 +775,7 @@ static void rewrite_or_delete(struct store *store, struct bytes key)
     if (record.bytes.size > 0) {
         group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, &record.bytes);
     } else {
-        store_erase(store, key);
+        delete_record(store, key);
     }
     summary_note_written(store->summary, key);
 }

@@ -172,8 +172,8 @@ void store_invalidate_cache(struct store *store, uint16_t partition, uint32_t da
 bool store_is_unreadable(struct store *store, struct bytes key);
 /* Return true if `key` is unreadable and no other replica exists. A write may then replace it. */
 bool store_is_unrecoverable(struct store *store, struct bytes key);
-/* Delete the record of `key` and any separate payload in the open batch, and change nothing else.
- */
+/* Delete the record of `key` and any separate payload in the open batch, without the bookkeeping
+ * of a save. A read of the key then waits until that batch is durable. */
 void store_erase(struct store *store, struct bytes key);
 /* Discard the quarantined records of a partition, except those being read, and return their number.
  * The caller has just reset the dot set, or an operator has accepted the loss of the only copy. */
