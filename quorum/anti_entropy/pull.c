@@ -125,7 +125,8 @@ static bool may_pull(struct anti_entropy *anti_entropy)
     struct env *env = anti_entropy->env;
     uint64_t retry_ns;
 
-    if (!disk_space_here(env, false) || env->members[env->options.self].is_withdrawn) {
+    if (!disk_space_here(env, false) || env->members[env->options.self].is_withdrawn ||
+        env->write_stall == WRITE_STALL_STOPPED) {
         return false;
     }
     if (!is_paced(anti_entropy) || throttle_permits(env, &anti_entropy->stream, &retry_ns)) {

@@ -19,5 +19,5 @@ void pull_on_transit(struct anti_entropy *anti_entropy, uint16_t index);
 uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index);
 /* Send pulls for the partitions that have lacked dots for the grace period, up to a limit of open
  * pulls, and continue the paused ones, as far as the throttle permits. Nothing is sent while disk
- * space is low. */
+ * space is low or writes are stopped. */
 void pull_request(struct anti_entropy *anti_entropy);

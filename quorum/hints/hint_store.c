@@ -449,7 +449,7 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
         send_refusal(env, from, message, REFUSE_DISK_FULL);
         return;
     }
-    if (!kept && !hint_store(hints, &hint)) {
+    if (!kept && (env->write_stall == WRITE_STALL_STOPPED || !hint_store(hints, &hint))) {
         send_refusal(env, from, message, REFUSE_BUSY);
         return;
     }

@@ -566,6 +566,14 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
         cluster_deliver(&world->cluster, node, &event);
         return true;
     }
+    if (line_is(line, "queue", 3)) {
+        bool is_full = bytes_equal(line->words[2], bytes_of("full"));
+        print_line(world, "the queue of commits of %s %s", it->name,
+                   is_full ? "is full" : "has room");
+        struct event event = {.type = EVENT_DISK_BLOCKED, .disk_blocked = {is_full}};
+        cluster_deliver(&world->cluster, node, &event);
+        return is_full || bytes_equal(line->words[2], bytes_of("free"));
+    }
     if (line_is(line, "skew", 3) && number_of(line->words[2], -1000000, 1000000, &value)) {
         print_line(world, "the wall clock of %s is off by %lld ms", it->name, (long long)value);
         host->skew_ms = value;

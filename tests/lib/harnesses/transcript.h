@@ -67,6 +67,7 @@
  *     measure n2 30             tell the node the time of its syncs and reads, for so many seconds
  *     free n2 0                 set the free disk space in MB
  *     stall n2                  report a write stall
+ *     queue n2 full             report the queue of commits as full; undo with `queue n2 free`
  *
  *     replicas n1 n2 + n2 n3    begin a handoff of partition 0 from n1 n2 to n2 n3
  *     replicas n2 n3 - n1       make n2 n3 the replicas, with n1 leaving
