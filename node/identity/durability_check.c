@@ -361,15 +361,22 @@ bool durability_lost_nothing(const struct durability *durability)
     return store_ends_with(durability, durability->previous.closed);
 }
 
+/* Return true if the store has a write that the previous process did not live to note in shared
+ * memory. A store beyond its last closed commit was written elsewhere, so the page is outdated. */
+static bool store_has_unnoted_write(const struct durability *durability, struct commit_id written)
+{
+    return written.commit != 0 && durability->store.commit > written.commit &&
+           durability->store.commit <= durability->previous.closed.commit;
+}
+
 /* Return true if the previous process acknowledged unsynced commits, and nothing proves that they
- * have all reached the store. A process can die between a write and its note in shared memory. */
+ * have all reached the store. */
 static bool may_lack_unsynced_commits(const struct durability *durability)
 {
     const struct commit_id written = durability->previous.written;
 
     return durability->has_found && durability->found.unsynced && durability->store.bootstrapped &&
-           !store_ends_with(durability, written) &&
-           (written.commit == 0 || durability->store.commit <= written.commit);
+           !store_ends_with(durability, written) && !store_has_unnoted_write(durability, written);
 }
 
 /* Complete `store` with the loaded identity. */

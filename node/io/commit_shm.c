@@ -46,12 +46,13 @@ static struct commit_id load_id(const struct shm_id *from)
     return (struct commit_id){atomic_load(&from->commit), atomic_load(&from->hash)};
 }
 
-/* A process that is killed between the two stores leaves an id that matches no store. That is safe,
- * because it only makes the next process more careful. */
+/* A process that is killed between the two stores leaves the previous number with the new hash.
+ * That id matches no store, so the next process takes a new actor. It does not rebuild, because its
+ * store is ahead of that number. */
 static void store_id(struct shm_id *to, struct commit_id id)
 {
-    atomic_store_explicit(&to->commit, id.commit, memory_order_release);
     atomic_store_explicit(&to->hash, id.hash, memory_order_release);
+    atomic_store_explicit(&to->commit, id.commit, memory_order_release);
 }
 
 struct commit_shm *commit_shm_open(const char *directory, struct last_commit *found)

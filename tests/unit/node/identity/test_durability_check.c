@@ -3,6 +3,9 @@
 
 #include <string.h>
 
+#include "node/wiring.h"
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
 
 static struct commit_marker at(uint64_t commit, uint64_t hash)
@@ -91,7 +94,46 @@ TEST(an_operator_can_accept_data_loss_but_not_a_mismatch)
     ck_assert_int_eq(compare(other, &marker), DURABILITY_MISMATCH);
 }
 
-UNIT_MAIN(a_store_at_or_ahead_of_the_marker_is_intact,
+/* Kill a node with `sync = os`, and return what its next start finds. The arguments are the commits
+ * that shared memory names, relative to the last one in the store. */
+static enum durability_result result_after_kill(int written, int closed)
+{
+    struct cluster cluster;
+
+    cluster_init(&cluster, 1);
+    cluster_set_members(&cluster, 1);
+    cluster.options->sync = SYNC_OS;
+    cluster_start(&cluster, 0);
+    cluster_run(&cluster, NS_PER_SECOND);
+    for (unsigned i = 0; i < 3; i++) {
+        (void)cluster_call(&cluster, 0, 0, "SET k v");
+    }
+    cluster_kill(&cluster, 0, false /* power */);
+    struct host *host = &cluster.hosts[0];
+    const struct commit_marker last = host->committed_marker;
+    host->last_commit = (struct last_commit){
+        .written = {(uint64_t)((int64_t)last.commit + written), written == 0 ? last.hash : 1},
+        .closed = {(uint64_t)((int64_t)last.commit + closed), closed == 0 ? last.hash : 1}};
+    cluster_start(&cluster, 0);
+    cluster_run(&cluster, NS_PER_SECOND);
+    enum durability_result result = host->core->durability.result;
+    cluster_release(&cluster);
+    return result;
+}
+
+TEST(shared_memory_vouches_only_for_a_store_between_its_two_commits)
+{
+    ck_assert_int_eq(result_after_kill(0, 0), DURABILITY_INTACT);
+    ck_assert_int_eq(result_after_kill(0, 2), DURABILITY_INTACT);
+    ck_assert_int_eq(result_after_kill(-1, 0), DURABILITY_INTACT);
+    ck_assert_int_eq(result_after_kill(-1, 1), DURABILITY_INTACT);
+    ck_assert_int_eq(result_after_kill(1, 1), DURABILITY_UNSYNCED);
+    /* The directory has since been used on another machine, which may have lost power. */
+    ck_assert_int_eq(result_after_kill(-2, -1), DURABILITY_UNSYNCED);
+}
+
+UNIT_MAIN(shared_memory_vouches_only_for_a_store_between_its_two_commits,
+          a_store_at_or_ahead_of_the_marker_is_intact,
           a_store_behind_the_marker_or_with_another_history_has_lost_data,
           a_missing_store_or_marker_is_data_loss_only_after_bootstrap,
           a_store_and_a_marker_of_different_nodes_are_a_mismatch,
