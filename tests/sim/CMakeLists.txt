@@ -22,6 +22,9 @@ if(TARGET ringfort-sim)
   add_test(NAME sim_abandoned COMMAND ringfort-sim --seed 1 --runs 3 --aim abandoned)
   add_test(NAME sim_sparse COMMAND ringfort-sim --seed 1 --runs 4 --aim sparse)
   add_test(NAME sim_unsynced COMMAND ringfort-sim --seed 1 --runs 5 --aim unsynced)
+  add_test(NAME sim_unwritten COMMAND ringfort-sim --seed 1 --runs 20 --aim unwritten)
+  # In other profiles, writes take time only from this seed on (draw_writes in faults/swarm.c).
+  add_test(NAME sim_slow_writes COMMAND ringfort-sim --seed 10000 --runs 10)
   add_test(NAME sim_excuses COMMAND ringfort-sim --excuses ${CMAKE_SOURCE_DIR}/docs)
   add_test(NAME sim_excuses_negative COMMAND ringfort-sim --excuses ${CMAKE_SOURCE_DIR}/tests)
   set_tests_properties(sim_excuses_negative PROPERTIES
@@ -54,6 +57,11 @@ if(TARGET ringfort-sim)
   sim_regression(hello_with_stale_store_epoch --aim clone)
   # A scan must see the open batch (node/env/event.h), or it lists a key that was just deleted.
   sim_regression(SCAN_WAITS --aim scans)
+  # Crashes must find commits in each of their states, and the queue of commits must fill up.
+  foreach(mark KILL_BEFORE_WRITE KILL_BEFORE_NOTE KILL_BEFORE_SYNC POWER_LOSS_BEFORE_WRITE
+               POWER_LOSS_BEFORE_SYNC SCAN_WAITS_FOR_WRITE WRITE_BESIDE_SYNC WRITE_HUNG QUEUE_HAS_ROOM)
+    sim_regression(${mark} --aim unwritten)
+  endforeach()
   # The default mix of seeds must compare the values of an undo, and some runs must need a complete one.
   sim_regression(UNDO_CHECKED)
   sim_regression(UNDO_COMPLETE --aim undo)

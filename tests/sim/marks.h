@@ -20,6 +20,11 @@
     X(POWER_LOSS, "power lost at one node")                                                        \
     X(POWER_LOSS_ALL, "power lost at all nodes")                                                   \
     X(COMMITS_LOST, "crash lost commits")                                                          \
+    X(KILL_BEFORE_WRITE, "process killed with a closed commit that was not written")               \
+    X(KILL_BEFORE_NOTE, "process killed between a write and its note in shared memory")            \
+    X(KILL_BEFORE_SYNC, "process killed with a written commit that was not synced")                \
+    X(POWER_LOSS_BEFORE_WRITE, "power lost with a closed commit that was not written")             \
+    X(POWER_LOSS_BEFORE_SYNC, "power lost with a written commit that was not synced")              \
     X(CRASH_IN_START, "crash before the node served")                                              \
     X(CRASH_IN_STOP, "crash during a graceful shutdown")                                           \
     X(STOP, "graceful shutdown")                                                                   \
@@ -55,6 +60,11 @@
     X(CLOCKS_SET, "all wall clocks corrected after the faults")                                    \
     X(DISK_SLOW, "disk slowed down")                                                               \
     X(SCAN_WAITS, "scan waited for the open batch")                                                \
+    X(SCAN_WAITS_FOR_WRITE, "scan waited for a closed commit")                                     \
+    X(WRITE_BESIDE_SYNC, "write began during a sync")                                              \
+    X(WRITE_HUNG, "write to the store hung")                                                       \
+    X(QUEUE_FULL, "queue of commits became full")                                                  \
+    X(QUEUE_HAS_ROOM, "full queue of commits had room again")                                      \
     X(DISK_MISS, "read missed the block cache")                                                    \
     X(READ_ERROR, "disk read failed")                                                              \
     X(READ_CORRUPT, "disk read returned corrupt bytes")                                            \

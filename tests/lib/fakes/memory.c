@@ -187,11 +187,12 @@ static enum err commit(struct storage *storage)
     return OK;
 }
 
-static enum err sync(struct storage *storage)
+enum err memory_sync_oldest(struct storage *storage, uint64_t count)
 {
     struct memory *memory = memory_of(storage);
 
     ASSERT(!memory->is_down);
+    ASSERT(count <= memory->unsynced_count);
     if (memory->is_failed) {
         return ERR_IO;
     }
@@ -200,11 +201,16 @@ static enum err sync(struct storage *storage)
         memory->is_failed = true;
         return ERR_IO;
     }
-    memory->synced_count += memory->unsynced_count;
-    memory->unsynced_count = 0;
+    memory->synced_count += count;
+    memory->unsynced_count -= count;
     memory_trim(memory);
     memory->stats.syncs++;
     return OK;
+}
+
+static enum err sync(struct storage *storage)
+{
+    return memory_sync_oldest(storage, memory_unsynced(storage));
 }
 
 static enum err read_fault(struct memory *memory)

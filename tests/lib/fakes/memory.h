@@ -45,6 +45,8 @@ void memory_wipe(struct storage *storage);
 void memory_keep_history(struct storage *storage, uint64_t commits_max);
 /* Return the number of commits that a power failure could lose. */
 uint64_t memory_unsynced(const struct storage *storage);
+/* Like storage_sync, but make only the oldest `count` of those commits durable. */
+MUST_CHECK enum err memory_sync_oldest(struct storage *storage, uint64_t count);
 
 /* -- Fault injection. `nth` is 1 for the next call; 0 disarms the fault. */
 

@@ -481,7 +481,7 @@ static void add_source(struct sim_backups *backups, struct snapshot_sources *sou
 
     if (node->core == NULL || node->core->env.state != NODE_SERVING ||
         !view_cache_get(&node->core->view)->serving ||
-        keyspace_batch_is_open(node->core->env.keyspace)) {
+        keyspace_batch_is_open(node->core->env.keyspace) || !disk_catch_up(backups->sim, index)) {
         return;
     }
     buf_init(&description, SIZE_MAX);

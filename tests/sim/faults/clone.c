@@ -83,7 +83,7 @@ static void make(struct sim *sim)
     note_partitions(sim, of);
     sim->clone.of = of;
     sim->clone.boots = original->boots;
-    sim->clone.committed = original->committed;
+    sim->clone.committed = original->written;
     node_init(sim, copy);
     node_name(of, sim->nodes[copy].name, sizeof(sim->nodes[copy].name) - 1);
     (void)strcat(sim->nodes[copy].name, "'");

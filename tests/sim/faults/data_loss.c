@@ -134,12 +134,12 @@ bool data_loss_allows_power_loss(const struct sim *sim, unsigned index)
     return sim->swarm.loses_plain_writes || others_keep_writes(sim, index);
 }
 
-void data_loss_on_reboot(struct sim *sim, unsigned index, bool power)
+void data_loss_on_reboot(struct sim *sim, unsigned index)
 {
     struct sim_node *node = &sim->nodes[index];
 
     sim_mark(sim, MARK_UNSYNCED_LOST);
-    if (power && !others_keep_writes(sim, index)) {
+    if (!others_keep_writes(sim, index)) {
         sim_mark(sim, MARK_UNSYNCED_LOST_TOGETHER);
         for (unsigned i = 0; i < sim->workload.keys_count; i++) {
             const struct sim_key *key = &sim->workload.keys[i];

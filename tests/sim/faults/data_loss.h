@@ -30,9 +30,9 @@ void data_loss_inject(struct sim *sim);
 bool data_loss_has_unsynced(const struct sim *sim, unsigned index);
 /* Return whether such a node may lose power now. Otherwise only its process is killed. */
 bool data_loss_allows_power_loss(const struct sim *sim, unsigned index);
-/* Record that such a node has lost its shared memory, and with `power` also its unsynced commits.
+/* Record that such a node has lost power, and with it its shared memory and its unsynced commits.
  * It counts as damaged until it has merged the copies of its peers. */
-void data_loss_on_reboot(struct sim *sim, unsigned index, bool power);
+void data_loss_on_reboot(struct sim *sim, unsigned index);
 /* After a disk is damaged, flag each partition that has W damaged replicas, one of them by data
  * loss. That exceeds the guarantee: a replaced sibling may reappear from an older copy. */
 void data_loss_update(struct sim *sim);

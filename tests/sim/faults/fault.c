@@ -105,7 +105,7 @@ static void jump_clock(struct sim *sim)
 /* The process goes on, so it answers whatever needs no disk. */
 static void hang_disk(struct sim *sim)
 {
-    struct sim_node *node = &sim->nodes[sim->swarm.victim];
+    struct sim_node *node = &sim->nodes[pick_victim(sim)];
 
     trace_line(&sim->trace, sim->now_ns, "%s: the disk hangs", node->name);
     node->syncs_hang_until_ns = MAX(node->syncs_hang_until_ns, outage_end(sim));
@@ -141,7 +141,8 @@ static void trouble_disk(struct sim *sim)
 {
     if (sim->swarm.slow_sync_ns > 0) {
         slow_syncs(sim);
-    } else if (sim->swarm.has_victim && !prng_chance(&sim->prng, 4)) {
+    } else if ((sim->swarm.has_victim || sim->swarm.any_disk_hangs) &&
+               !prng_chance(&sim->prng, 4)) {
         hang_disk(sim);
     } else {
         slow_disk(sim);

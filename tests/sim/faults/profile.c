@@ -1282,6 +1282,27 @@ static void profile_unsynced(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->outage_ns = PICK(prng, 20, 500) * NS_PER_MS;
 }
 
+/* Most crashes find commits that are closed but not written, in every mode of `sync`. The caches
+ * are small, so that reads go to a store that lags behind the core. */
+static void profile_unwritten(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    (void)any_shape;
+    only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_DISK_SLOW);
+    swarm->faults[FAULT_POWER] = prng_chance(prng, 2);
+    swarm->faults[FAULT_POWER_ALL] = prng_chance(prng, 2);
+    swarm->faults[FAULT_STOP] = prng_chance(prng, 2);
+    swarm_give_capacity(swarm);
+    swarm->down_max = swarm->shape.nodes;
+    swarm->faults_gap_ns = PICK(prng, 100, 300, 1500) * NS_PER_MS;
+    swarm->outage_ns = PICK(prng, 20, 100, 500) * NS_PER_MS;
+    swarm->sync = (enum sync_mode)PICK(prng, SYNC_ALWAYS, SYNC_INTERVAL, SYNC_OS);
+    swarm->disk_sync = (struct delay){NS_PER_MS, 10 * NS_PER_MS, 1, 0};
+    swarm->disk_write_percent = 100;
+    swarm->commit_queue_bytes = PICK(prng, 4 << 10, 32 << 10);
+    swarm->any_disk_hangs = true;
+    swarm->cache_bytes = PICK(prng, 0, 4 << 10);
+}
+
 /* The weight of a profile is its share of the seeds of a campaign, and is at least 1.
  *
  * `random` has the largest share, because only its runs combine all workloads with large clusters,
@@ -1351,6 +1372,7 @@ static const struct {
     [PROFILE_SPARSE] = {"sparse", 1, profile_sparse},
     [PROFILE_BRIDGE] = {"bridge", 1, profile_bridge},
     [PROFILE_UNSYNCED] = {"unsynced", 1, profile_unsynced},
+    [PROFILE_UNWRITTEN] = {"unwritten", 2, profile_unwritten},
 };
 
 const char *profile_name(enum profile profile)

@@ -71,6 +71,7 @@ enum profile {
     PROFILE_UNSYNCED,        /* Many machines lose power while `sync` is `interval` or `os`. */
     PROFILE_ABANDONED,       /* Clients leave while their writes wait for very slow links. */
     PROFILE_BRIDGE,          /* One node fails, and so does the link between two others. */
+    PROFILE_UNWRITTEN,       /* Writes are slow or hang, and nodes crash before they end. */
     PROFILES_COUNT,
 };
 

@@ -8,6 +8,7 @@
 enum { PROFILE_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 10 };
 enum { COPYSETS_ONE_IN = 11 }; /* Among the seeds that change the members. */
 enum { REGIONS_ONE_IN = 25, CONVERGENT_ONE_IN = 8, SCANS_ONE_IN = 10 };
+enum { FIXED_SEEDS_END = 10000 }; /* The searches of the tests and of the mutants stay below. */
 
 /* Every shape has R + W > N, which the checked guarantees need. Repeated entries are chosen more
  * often. Shapes with more nodes than N exercise forwarding. */
@@ -330,7 +331,7 @@ static void draw_clone(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x434c4f4e45ULL);
-    bool drawn = prng_chance(&prng, 4) && profile == PROFILE_RANDOM;
+    bool drawn = prng_chance(&prng, 4) && profile == PROFILE_RANDOM && swarm->sync == SYNC_ALWAYS;
     swarm->faults[FAULT_CLONE] =
         swarm->faults_any && (drawn || swarm->faults[FAULT_CLONE]) &&
         swarm->shape.nodes < SIM_NODES_MAX && MIN(swarm->shape.r, swarm->shape.nodes) > 1 &&
@@ -367,7 +368,8 @@ static void draw_moves(struct swarm *swarm, enum profile profile)
         swarm->moves_gap_ns = PICK(&prng, 10, 50, 200) * NS_PER_MS;
     }
     if (swarm->faults[FAULT_DATA_LOSS] || swarm->faults[FAULT_SILENT_LOSS] ||
-        swarm->faults[FAULT_CLONE] || swarm->late + swarm->leavers > 0) {
+        swarm->faults[FAULT_CLONE] || swarm->late + swarm->leavers > 0 ||
+        swarm->sync != SYNC_ALWAYS) {
         swarm->moves_gap_ns = 0;
     }
     /* Excuse: Where no request may fail, a partition moves at most about once a second, which is
@@ -557,6 +559,19 @@ static void draw_hardware(struct swarm *swarm)
     }
 }
 
+/* Let writes take time in three runs of four. The fixed seeds were chosen with immediate writes,
+ * and keep them unless their profile says otherwise. */
+static void draw_writes(struct swarm *swarm)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x575249544553ULL);
+    if (swarm->seed < FIXED_SEEDS_END || swarm->disk_write_percent > 0 || swarm->layout.is_calm) {
+        return;
+    }
+    swarm->disk_write_percent = (unsigned)PICK(&prng, 0, 2, 10, 25);
+    swarm->commit_queue_bytes = PICK(&prng, 0, 8 << 10, 64 << 10);
+}
+
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
 {
     struct prng prng;
@@ -582,7 +597,8 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     add_faults(swarm, options->with);
     swarm->layout.is_calm &= options->with == 0;
     if (options->profile == PROFILE_MEMBERS || options->profile == PROFILE_RACKS ||
-        options->profile == PROFILE_COPYSETS || is_sparse) {
+        options->profile == PROFILE_COPYSETS || options->profile == PROFILE_UNWRITTEN ||
+        is_sparse) {
         profile = PROFILE_RANDOM; /* These use all key classes. */
     }
     bool is_mixed = is_sparse || (options->profile == PROFILE_RANDOM &&
@@ -613,6 +629,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     if (options->profile == PROFILE_RANDOM || is_sparse || swarm->has_hot_keys) {
         draw_hardware(swarm);
     }
+    draw_writes(swarm);
     cut_down(swarm, options);
     ASSERT(swarm->shape.nodes <= SIM_NODES_MAX);
 }

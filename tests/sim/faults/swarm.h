@@ -174,6 +174,10 @@ struct swarm {
     bool disk_late; /* A slow read may see commits made while it was queued. */
     bool slow_reads;
     uint64_t sync_delay_ns;
+    /* A write takes this share of the time of a sync. With 0, a commit is written as it closes. */
+    unsigned disk_write_percent;
+    uint64_t commit_queue_bytes; /* If not 0: the queue's limit while a disk is slow or hangs. */
+    bool any_disk_hangs;         /* Not only that of `victim`. */
     /* Node options. */
     enum sync_mode sync;
     uint32_t request_timeout_ms, anti_entropy_interval_ms, hedge_ms, peer_alive_ms;

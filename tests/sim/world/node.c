@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "keyspace/keyspace.h"
+#include "node/env/commit_queue.h"
 #include "node/wiring.h"
 #include "ring/region.h"
 #include "tests/lib/fakes/memory.h"
@@ -252,7 +253,6 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
         if (!disk_commit(sim, node->index, &effect->disk_commit)) {
             return DISK_FAILED;
         }
-        invariants_on_commit(sim, node->index);
         break;
     case EFFECT_DISK_CORRUPT:
         return FATAL; /* The simulated disk never has this kind of corruption. */
@@ -288,14 +288,17 @@ static void process_end(struct sim *sim, struct sim_node *node, bool power)
     node->core = NULL;
     node->has_recovered = false;
     node->state = MACHINE_DOWN;
-    /* The real I/O layer sends nothing before the iteration's commit, but the simulator does. The
-     * shared-memory commit marker is therefore invalid after an exit within an iteration. */
+    /* The real I/O layer closes the iteration's commit before it sends anything, but the simulator
+     * sends at once. An exit within an iteration therefore stands for one just after its end. */
+    if (node->turn_writes) {
+        disk_note_batch_closed(sim, node->index);
+    }
     bool loses_marker = turn_is_open(sim, node) || sim->now_ns / 1000 % 2 == 0;
     if (data_loss_has_unsynced(sim, node->index)) {
         power = power && data_loss_allows_power_loss(sim, node->index);
-        loses_marker = power || (turn_is_open(sim, node) && node->turn_writes);
-        if (loses_marker) {
-            data_loss_on_reboot(sim, node->index, power);
+        loses_marker = power; /* After a kill, data_loss_check allows no rebuild. */
+        if (power) {
+            data_loss_on_reboot(sim, node->index);
         }
     }
     if (loses_marker) {
@@ -327,12 +330,14 @@ static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending
         node->left = member_has_left(sim, node->index);
         sim_mark(sim, MARK_STOP);
         trace_line(&sim->trace, sim->now_ns, "%s: stopped", node->name);
+        disk_write_all(sim, node->index);
         disk_close(sim, node->index);
         /* A graceful shutdown must survive a power failure. */
         process_end(sim, node, prng_chance(&sim->prng, 2));
         break;
     case PROCESS_REJOINS:
         member_rejoins(sim, node->index, text);
+        disk_write_all(sim, node->index);
         process_end(sim, node, false);
         node_start_after(sim, node->index, 1000 * 1000); /* The program restarts itself. */
         return;
@@ -342,6 +347,7 @@ static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending
         if (!node->left && !invariants_may_be_fatal(sim, node->index)) {
             sim_fail(sim, CHECK_FATAL, "%s: %s", node->name, text);
         }
+        disk_write_all(sim, node->index);
         process_end(sim, node, false);
         break;
     }
@@ -684,7 +690,7 @@ void node_release(struct sim *sim, unsigned index)
     mem_free(node->events);
 }
 
-/* A simulated disk with slow and failing reads, scans and syncs. */
+/* A simulated disk with slow and failing reads, scans, writes and syncs. */
 
 enum { DISK_VALUE_MAX = 128 << 20, MARKERS_OLD = 512, HISTORY_MAX = 2000 };
 
@@ -699,6 +705,7 @@ struct sim_request {
     enum storage_family family;
     struct bytes key;
     struct storage_range range;
+    struct commit_position position; /* A scan begins once this is written. */
     struct arena arena;
     enum err err;
     struct buf value;
@@ -707,21 +714,24 @@ struct sim_request {
     bool more;
 };
 
-/* The stages of the commit marker: last commit, running sync, page cache and disk. */
-enum marker_stage {
-    MARKER_COMMITTED,
-    MARKER_SYNCING,
-    MARKER_WRITTEN,
-    MARKER_SYNCED,
-    MARKER_STAGES,
-};
+/* The stages of the commit marker: running sync, page cache and disk. */
+enum marker_stage { MARKER_SYNCING, MARKER_WRITTEN, MARKER_SYNCED, MARKER_STAGES };
 
 struct sim_disk {
     struct sim *sim;
     unsigned index;
+    struct commit_queue queue;
+    struct commit_write write; /* The running write, if the queue has one. */
+    /* A write takes two steps. The store gets its commits, and shared memory notes that later. */
+    struct sim_event store, note;
     struct sim_event sync, interval, report;
-    bool is_batch_open;        /* There are writes since the last commit. */
-    struct list scans_waiting; /* Requests that begin when the open batch is committed. */
+    uint64_t syncing_count; /* The unsynced writes of the store when the running sync began. */
+    uint64_t delivered;     /* The last EVENT_DURABLE. */
+    bool is_blocked;        /* The last EVENT_DISK_BLOCKED. */
+    /* Lower bounds of the highest timestamp in the closed commits, after the running write, in the
+     * store, and after the running sync. */
+    uint64_t closed_max, writing_max, written_max, syncing_max;
+    struct list scans_waiting; /* Requests that wait for their position in the queue. */
     struct commit_marker markers[MARKER_STAGES];
     struct commit_marker old[MARKERS_OLD]; /* Ring buffer of earlier commit markers. */
     unsigned old_count;
@@ -832,6 +842,8 @@ void disk_read(struct sim *sim, unsigned index, const struct effect_disk_read *e
     request_begin(sim, request, percent(&sim->prng, sim->swarm.disk_miss_percent));
 }
 
+static void begin_work(struct sim *sim, struct sim_node *node);
+
 void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *effect)
 {
     struct sim_disk *disk = sim->nodes[index].disk;
@@ -841,60 +853,48 @@ void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *e
     request->range.from = arena_copy_bytes(&request->arena, effect->range->from);
     request->range.to = arena_copy_bytes(&request->arena, effect->range->to);
     request->range.prefixes = arena_copy_bytes(&request->arena, effect->range->prefixes);
-    if (!disk->is_batch_open) {
+    request->position = commit_queue_await(&disk->queue);
+    if (commit_position_is_reached(request->position, disk->queue.written)) {
         request_begin(sim, request, true /* miss */);
         return;
     }
-    sim_mark(sim, MARK_SCAN_WAITS);
+    sim_mark(sim, disk->queue.open != NULL ? MARK_SCAN_WAITS : MARK_SCAN_WAITS_FOR_WRITE);
     list_remove(&request->link);
     list_push_back(&disk->scans_waiting, &request->link);
+    begin_work(sim, &sim->nodes[index]);
 }
 
 static void begin_waiting_scans(struct sim *sim, struct sim_node *node)
 {
     LIST_FOR_SAFE (item, after, &node->disk->scans_waiting) {
-        list_remove(item);
-        list_push_back(&node->requests, item);
-        request_begin(sim, CONTAINER_OF(item, struct sim_request, link), true /* miss */);
+        struct sim_request *request = CONTAINER_OF(item, struct sim_request, link);
+        if (commit_position_is_reached(request->position, node->disk->queue.written)) {
+            list_remove(item);
+            list_push_back(&node->requests, item);
+            request_begin(sim, request, true /* miss */);
+        }
     }
 }
 
 void disk_put(struct sim *sim, unsigned index, const struct effect_disk_put *effect)
 {
-    sim->nodes[index].disk->is_batch_open = true;
-    storage_put(sim->nodes[index].storage, effect->family, effect->key, effect->value);
+    commit_queue_put(&sim->nodes[index].disk->queue, effect->family, effect->key, &effect->value);
 }
 
 void disk_delete(struct sim *sim, unsigned index, const struct effect_disk_delete *effect)
 {
-    sim->nodes[index].disk->is_batch_open = true;
-    storage_delete(sim->nodes[index].storage, effect->family, effect->key);
-}
-
-static void sync_begin(struct sim *sim, struct sim_node *node)
-{
-    if (node->syncing == 0 && node->wanted > node->synced) {
-        node->syncing = node->committed;
-        node->disk->markers[MARKER_SYNCING] = node->disk->markers[MARKER_COMMITTED];
-        node->syncing_max = node->applied_max;
-        uint64_t delay_ns = delay_draw(&sim->swarm.disk_sync, &sim->prng);
-        delay_ns = slowed(sim, node, delay_ns) + sim->swarm.sync_delay_ns;
-        if (node->syncs_slowed_ns != 0) {
-            delay_ns += sim->swarm.slow_sync_ns;
-        }
-        sim_after(sim, &node->disk->sync, delay_ns);
-    }
+    commit_queue_put(&sim->nodes[index].disk->queue, effect->family, effect->key, NULL);
 }
 
 /* Write the commit marker after a sync. The marker itself is synced the first time, so that the
  * file exists and has the flag `unsynced` if needed, and at random afterwards. */
-static void marker_write(struct sim *sim, struct sim_disk *disk, enum marker_stage from)
+static void marker_write(struct sim *sim, struct sim_disk *disk, const struct commit_marker *marker)
 {
-    disk->markers[MARKER_WRITTEN] = disk->markers[from];
-    disk->old[disk->old_count++ % MARKERS_OLD] = disk->markers[from];
-    bool sets_flag = disk->markers[from].unsynced && sim->nodes[disk->index].synced == 0;
+    disk->markers[MARKER_WRITTEN] = *marker;
+    disk->old[disk->old_count++ % MARKERS_OLD] = *marker;
+    bool sets_flag = marker->unsynced && disk->queue.synced == 0;
     if (!disk->has_marker || sets_flag || prng_chance(&sim->prng, 4)) {
-        disk->markers[MARKER_SYNCED] = disk->markers[from];
+        disk->markers[MARKER_SYNCED] = *marker;
     }
     disk->has_marker = true;
 }
@@ -915,22 +915,244 @@ void disk_clear_shared_marker(struct sim *sim, unsigned index)
     sim->nodes[index].disk->last_commit = (struct last_commit){0};
 }
 
+void disk_note_batch_closed(struct sim *sim, unsigned index)
+{
+    struct commit_id *closed = &sim->nodes[index].disk->last_commit.closed;
+
+    *closed = (struct commit_id){.commit = closed->commit + 1};
+}
+
+/* -- Commits. The events below stand for the threads of node/io/disk.c. */
+
+/* Tell the core what has changed since the last report. */
 static void report_run(struct sim *sim, struct sim_event *at)
 {
-    struct sim_node *node = &sim->nodes[CONTAINER_OF(at, struct sim_disk, report)->index];
+    struct sim_disk *disk = CONTAINER_OF(at, struct sim_disk, report);
+    struct sim_node *node = &sim->nodes[disk->index];
 
-    if (!paused(sim, node, at)) {
+    if (paused(sim, node, at)) {
+        return;
+    }
+    if (disk->is_blocked != disk->queue.is_full) {
+        disk->is_blocked = disk->queue.is_full;
+        struct event event = {.type = EVENT_DISK_BLOCKED, .disk_blocked = {disk->is_blocked}};
+        node_deliver(sim, node->index, &event);
+    }
+    if (node->durable > disk->delivered) { /* Both are 0 if the process has just exited. */
+        disk->delivered = node->durable;
         struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = node->durable}};
         node_deliver(sim, node->index, &event);
     }
+}
+
+/* Return true if the core must learn that the queue has become full, or has room again. The limit
+ * is small only during a fault of the disk, so that a full queue needs no excuse of its own. */
+static bool update_full(struct sim *sim, struct sim_node *node)
+{
+    struct commit_queue *queue = &node->disk->queue;
+    bool has_fault = sim->now_ns < MAX(node->disk_slow_until_ns, node->syncs_hang_until_ns);
+
+    queue->bytes_max = UINT64_MAX;
+    if (has_fault && sim->swarm.commit_queue_bytes > 0) {
+        queue->bytes_max = sim->swarm.commit_queue_bytes;
+    }
+    if (!commit_queue_update_full(queue)) {
+        return false;
+    }
+    sim_mark(sim, queue->is_full ? MARK_QUEUE_FULL : MARK_QUEUE_HAS_ROOM);
+    return true;
+}
+
+/* Do what the event loop does when a thread wakes it. Return true if a report is due. */
+static bool on_progress(struct sim *sim, struct sim_node *node)
+{
+    uint64_t durable = commit_queue_take_report(&node->disk->queue);
+
+    node->durable = MAX(node->durable, durable);
+    begin_waiting_scans(sim, node);
+    return update_full(sim, node) || durable != 0;
+}
+
+static void write_begin(struct sim_disk *disk)
+{
+    commit_queue_begin_write(&disk->queue, &disk->write);
+    if (disk->write.sequence == disk->queue.closed.sequence) {
+        disk->writing_max = disk->closed_max;
+    }
+}
+
+static void store_change(void *context, enum storage_family family, struct bytes key,
+                         const struct bytes *value)
+{
+    if (value != NULL) {
+        storage_put(context, family, key, *value);
+    } else {
+        storage_delete(context, family, key);
+    }
+}
+
+/* Give the running write to the store. Return false if that fails. */
+static bool write_store(struct sim *sim, struct sim_node *node)
+{
+    struct sim_disk *disk = node->disk;
+
+    commit_write_visit(&disk->write, store_change, node->storage);
+    if (storage_commit(node->storage) != OK) {
+        return false;
+    }
+    node->written = disk->write.sequence;
+    disk->written_max = disk->writing_max;
+    if (disk->queue.open == NULL && node->written == node->committed) {
+        invariants_on_commit(sim, node->index);
+    }
+    return true;
+}
+
+/* Return true if the thread would wake the event loop. */
+static bool write_end(struct sim_disk *disk)
+{
+    disk->last_commit.written = (struct commit_id){disk->write.sequence, disk->write.marker.hash};
+    commit_write_release(&disk->write);
+    return commit_queue_end_write(&disk->queue, &disk->write);
+}
+
+/* Write the closed commits without delay. Return false if that fails. */
+static bool write_all(struct sim *sim, struct sim_node *node)
+{
+    struct sim_disk *disk = node->disk;
+
+    sim_cancel(sim, &disk->store);
+    sim_cancel(sim, &disk->note);
+    (void)commit_queue_await(&disk->queue);
+    while (disk->queue.is_writing || commit_queue_is_write_due(&disk->queue)) {
+        if (!disk->queue.is_writing) {
+            write_begin(disk);
+        }
+        if (node->written < disk->write.sequence && !write_store(sim, node)) {
+            return false;
+        }
+        (void)write_end(disk);
+    }
+    return true;
+}
+
+void disk_write_all(struct sim *sim, unsigned index)
+{
+    bool is_written = write_all(sim, &sim->nodes[index]);
+
+    MAYBE(is_written); /* The process exits in either case. */
+}
+
+/* Return the duration of one of the two steps of a write. */
+static uint64_t write_step_ns(struct sim *sim, const struct sim_node *node)
+{
+    uint64_t sync_ns = delay_draw(&sim->swarm.disk_sync, &sim->prng);
+
+    return slowed(sim, node, sync_ns * sim->swarm.disk_write_percent / 100) / 2;
+}
+
+static void sync_begin(struct sim *sim, struct sim_node *node)
+{
+    struct sim_disk *disk = node->disk;
+
+    disk->markers[MARKER_SYNCING] = commit_queue_begin_sync(&disk->queue);
+    disk->syncing_max = disk->written_max;
+    disk->syncing_count = memory_unsynced(node->storage);
+    uint64_t delay_ns = delay_draw(&sim->swarm.disk_sync, &sim->prng);
+    delay_ns = slowed(sim, node, delay_ns) + sim->swarm.sync_delay_ns;
+    if (node->syncs_slowed_ns != 0) {
+        delay_ns += sim->swarm.slow_sync_ns;
+    }
+    sim_after(sim, &disk->sync, delay_ns);
+}
+
+/* Begin the sync and the write that are due. */
+static void begin_work(struct sim *sim, struct sim_node *node)
+{
+    struct sim_disk *disk = node->disk;
+
+    if (commit_queue_is_sync_due(&disk->queue)) {
+        sync_begin(sim, node);
+    }
+    if (commit_queue_is_write_due(&disk->queue)) {
+        if (disk->queue.syncing != 0) {
+            sim_mark(sim, MARK_WRITE_BESIDE_SYNC);
+        }
+        write_begin(disk);
+        sim_after(sim, &disk->store, write_step_ns(sim, node));
+    }
+}
+
+/* If the process is paused or the device hangs, postpone `event` and return true. */
+static bool hangs(struct sim *sim, const struct sim_node *node, struct sim_event *event)
+{
+    uint64_t ready_ns = MAX(node_ready_ns(sim, node->index), node->syncs_hang_until_ns);
+
+    if (ready_ns <= sim->now_ns) {
+        return false;
+    }
+    sim_at(sim, event, ready_ns);
+    return true;
+}
+
+static void store_run(struct sim *sim, struct sim_event *at)
+{
+    struct sim_node *node = &sim->nodes[CONTAINER_OF(at, struct sim_disk, store)->index];
+
+    if (sim->now_ns < node->syncs_hang_until_ns) {
+        sim_mark(sim, MARK_WRITE_HUNG);
+    }
+    if (hangs(sim, node, at)) {
+        return;
+    }
+    if (!write_store(sim, node)) {
+        node_disk_failed(sim, node->index);
+        return;
+    }
+    sim_after(sim, &node->disk->note, write_step_ns(sim, node));
+}
+
+static void note_run(struct sim *sim, struct sim_event *at)
+{
+    struct sim_node *node = &sim->nodes[CONTAINER_OF(at, struct sim_disk, note)->index];
+
+    if (paused(sim, node, at)) {
+        return;
+    }
+    bool wakes_loop = write_end(node->disk);
+    begin_work(sim, node);
+    if (wakes_loop && on_progress(sim, node)) {
+        sim_after(sim, &node->disk->report, 0);
+    }
+}
+
+bool disk_catch_up(struct sim *sim, unsigned index)
+{
+    struct sim_node *node = &sim->nodes[index];
+
+    if (node->written == node->committed) {
+        return true;
+    }
+    if (sim->now_ns < node->syncs_hang_until_ns) {
+        return false;
+    }
+    if (!write_all(sim, node)) {
+        node_disk_failed(sim, index);
+        return false;
+    }
+    begin_work(sim, node);
+    if (on_progress(sim, node)) {
+        sim_after(sim, &node->disk->report, 0);
+    }
+    return true;
 }
 
 static void interval_run(struct sim *sim, struct sim_event *at)
 {
     struct sim_node *node = &sim->nodes[CONTAINER_OF(at, struct sim_disk, interval)->index];
 
-    node->wanted = node->committed;
-    sync_begin(sim, node);
+    commit_queue_request_sync(&node->disk->queue);
+    begin_work(sim, node);
     sim_after(sim, at, sim->options->sync_interval_ms * NS_PER_MS);
 }
 
@@ -938,59 +1160,47 @@ static void sync_run(struct sim *sim, struct sim_event *at)
 {
     struct sim_disk *disk = CONTAINER_OF(at, struct sim_disk, sync);
     struct sim_node *node = &sim->nodes[disk->index];
-    uint64_t ready = MAX(node_ready_ns(sim, node->index), node->syncs_hang_until_ns);
-    if (ready > sim->now_ns) {
-        sim_at(sim, at, ready);
+
+    if (hangs(sim, node, at)) {
         return;
     }
-    if (storage_sync(node->storage) != OK) {
+    /* A real sync may or may not cover the writes that have overlapped it. */
+    uint64_t count =
+        sim->swarm.disk_write_percent > 0 ? disk->syncing_count : memory_unsynced(node->storage);
+    if (memory_sync_oldest(node->storage, count) != OK) {
         node_disk_failed(sim, node->index);
         return;
     }
-    ASSERT(node->syncing > node->synced);
-    marker_write(sim, disk, MARKER_SYNCING);
-    node->synced = node->syncing;
-    node->durable_max = node->syncing_max;
-    node->syncing = 0;
-    sync_begin(sim, node);
-    uint64_t durable =
-        node->synced >= node->required ? MAX(node->awaited, node->synced) : node->synced;
-    if (durable > node->durable) {
-        node->durable = durable;
+    marker_write(sim, disk, &disk->markers[MARKER_SYNCING]);
+    commit_queue_end_sync(&disk->queue);
+    node->durable_max = disk->syncing_max;
+    begin_work(sim, node);
+    if (on_progress(sim, node)) {
         sim_cancel(sim, &disk->report);
         report_run(sim, &disk->report);
     }
 }
 
-/* Commits are synced and reported by the rules of node/io/disk.c. */
 bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect)
 {
     struct sim_node *node = &sim->nodes[index];
-    ASSERT(effect->sequence > node->committed);
-    if (storage_commit(node->storage) != OK) {
+    struct sim_disk *disk = node->disk;
+
+    disk->last_commit.closed = (struct commit_id){effect->sequence, effect->commit_marker->hash};
+    commit_queue_close(&disk->queue, effect);
+    node->committed = effect->sequence;
+    disk->closed_max = node->applied_max;
+    bool writes_at_once = sim->swarm.disk_write_percent == 0;
+    if (writes_at_once && !write_all(sim, node)) {
         return false;
     }
-    bool all_reported = node->durable == node->committed;
-    node->committed = effect->sequence;
-    node->disk->is_batch_open = false;
-    begin_waiting_scans(sim, node);
-    node->disk->markers[MARKER_COMMITTED] = *effect->commit_marker;
-    const struct commit_id id = {effect->sequence, effect->commit_marker->hash};
-    node->disk->last_commit = (struct last_commit){.closed = id, .written = id};
+    if (writes_at_once ? on_progress(sim, node) : update_full(sim, node)) {
+        sim_after(sim, &disk->report, 0);
+    }
     if (MUTANT(commit_marker_before_sync)) {
-        marker_write(sim, node->disk, MARKER_COMMITTED);
+        marker_write(sim, disk, effect->commit_marker);
     }
-    if (effect->is_deferred) {
-        return true;
-    }
-    node->awaited = effect->sequence;
-    if (sim->swarm.sync == SYNC_ALWAYS || effect->must_sync || node->durable == 0) {
-        node->required = node->wanted = effect->sequence;
-        sync_begin(sim, node);
-    } else if (all_reported) {
-        node->durable = effect->sequence;
-        sim_after(sim, &node->disk->report, 0);
-    }
+    begin_work(sim, node);
     return true;
 }
 
@@ -1000,28 +1210,61 @@ void disk_close(struct sim *sim, unsigned index)
     struct sim_node *node = &sim->nodes[index];
     struct commit_marker *markers = node->disk->markers;
 
-    if (sim->swarm.sync != SYNC_ALWAYS && node->committed > 0 &&
-        storage_sync(node->storage) == OK) {
-        markers[MARKER_COMMITTED].unsynced = false;
-        markers[MARKER_WRITTEN] = markers[MARKER_SYNCED] = markers[MARKER_COMMITTED];
+    if (sim->swarm.sync != SYNC_ALWAYS && node->written > 0 && storage_sync(node->storage) == OK) {
+        markers[MARKER_WRITTEN] = node->disk->queue.written_marker;
+        markers[MARKER_WRITTEN].unsynced = false;
+        markers[MARKER_SYNCED] = markers[MARKER_WRITTEN];
         node->disk->has_marker = true;
     }
+}
+
+/* Record how far the commits of a process had come when it exited. */
+static void mark_crash(struct sim *sim, const struct sim_node *node, bool power)
+{
+    const struct commit_queue *queue = &node->disk->queue;
+
+    if (node->written < node->committed) {
+        sim_mark(sim, power ? MARK_POWER_LOSS_BEFORE_WRITE : MARK_KILL_BEFORE_WRITE);
+    }
+    if (!power && queue->written.sequence < node->written) {
+        sim_mark(sim, MARK_KILL_BEFORE_NOTE);
+    }
+    if (queue->synced < node->written) {
+        sim_mark(sim, power ? MARK_POWER_LOSS_BEFORE_SYNC : MARK_KILL_BEFORE_SYNC);
+    }
+}
+
+/* Drop what the process has in memory. */
+static void forget_process(struct sim *sim, struct sim_node *node)
+{
+    struct sim_disk *disk = node->disk;
+
+    LIST_FOR_SAFE (item, after, &node->requests) {
+        request_free(sim, CONTAINER_OF(item, struct sim_request, link));
+    }
+    LIST_FOR_SAFE (item, after, &disk->scans_waiting) {
+        request_free(sim, CONTAINER_OF(item, struct sim_request, link));
+    }
+    sim_cancel(sim, &disk->store);
+    sim_cancel(sim, &disk->note);
+    sim_cancel(sim, &disk->sync);
+    sim_cancel(sim, &disk->interval);
+    sim_cancel(sim, &disk->report);
+    if (disk->queue.is_writing) {
+        commit_write_release(&disk->write);
+    }
+    commit_queue_release(&disk->queue);
+    commit_queue_init(&disk->queue, sim->swarm.sync, UINT64_MAX);
+    node->committed = node->written = node->durable = disk->delivered = 0;
+    disk->is_blocked = false;
 }
 
 void disk_node_gone(struct sim *sim, unsigned index, bool power)
 {
     struct sim_node *node = &sim->nodes[index];
-    LIST_FOR_SAFE (item, after, &node->requests) {
-        request_free(sim, CONTAINER_OF(item, struct sim_request, link));
-    }
-    LIST_FOR_SAFE (item, after, &node->disk->scans_waiting) {
-        request_free(sim, CONTAINER_OF(item, struct sim_request, link));
-    }
-    node->disk->is_batch_open = false;
-    sim_cancel(sim, &node->disk->sync);
-    sim_cancel(sim, &node->disk->interval);
-    sim_cancel(sim, &node->disk->report);
     enum memory_crash how = MEMORY_CRASH_PROCESS;
+
+    mark_crash(sim, node, power);
     if (power) {
         how = prng_chance(&sim->prng, 2) ? MEMORY_CRASH_POWER : MEMORY_CRASH_PREFIX;
     }
@@ -1030,16 +1273,13 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
     if (loss.lost > 0) {
         sim_mark(sim, MARK_COMMITS_LOST);
     }
-    /* A dying process loses its uncommitted writes. */
-    tombstones_on_loss(sim, index, power ? 0 : node->committed);
-    node->committed = node->wanted = node->syncing = node->durable = 0;
-    node->synced = node->awaited = node->required = 0;
+    tombstones_on_loss(sim, index, power ? 0 : node->written);
     if (power && prng_chance(&sim->prng, 2)) {
         node->disk->markers[MARKER_WRITTEN] = node->disk->markers[MARKER_SYNCED];
     }
-    if (power) { /* New timestamps need to exceed only the durable ones. */
-        node->applied_max = node->durable_max;
-    }
+    /* New timestamps need to exceed only those that the disk is certain to have kept. */
+    node->applied_max = power ? node->durable_max : node->disk->written_max;
+    forget_process(sim, node);
 }
 
 /* Return the number of `size` bytes (4 or 8) that begins a metadata record, or 0 without one. */
@@ -1153,8 +1393,11 @@ void disk_end_faults(struct sim *sim, unsigned index)
     node_disk_short(sim, index, 0);
     node->disk_slow_until_ns = node->read_error_until_ns = node->read_corrupt_until_ns = 0;
     node->syncs_hang_until_ns = node->reads_hang_until_ns = node->syncs_slowed_ns = 0;
-    if (sim_is_pending(&node->disk->sync)) {
-        sim_after(sim, &node->disk->sync, 0);
+    struct sim_event *const running[] = {&node->disk->sync, &node->disk->store, &node->disk->note};
+    for (size_t i = 0; i < ARRAY_COUNT(running); i++) {
+        if (sim_is_pending(running[i])) {
+            sim_after(sim, running[i], 0);
+        }
     }
     LIST_FOR (item, &node->requests) {
         sim_after(sim, &CONTAINER_OF(item, struct sim_request, link)->event, 0);
@@ -1167,11 +1410,13 @@ void disk_end_faults(struct sim *sim, unsigned index)
 
 void disk_start(struct sim *sim, unsigned index)
 {
+    struct sim_disk *disk = sim->nodes[index].disk;
+
+    disk->closed_max = disk->writing_max = disk->written_max = sim->nodes[index].applied_max;
     memory_reopen(sim->nodes[index].storage);
     hints_on_start(sim, index);
     if (sim->swarm.sync == SYNC_INTERVAL) {
-        sim_after(sim, &sim->nodes[index].disk->interval,
-                  sim->options->sync_interval_ms * NS_PER_MS);
+        sim_after(sim, &disk->interval, sim->options->sync_interval_ms * NS_PER_MS);
     }
 }
 
@@ -1186,9 +1431,12 @@ void disk_init(struct sim *sim, unsigned index)
     node->disk = mem_alloc_zero(1, sizeof(*node->disk));
     *node->disk = (struct sim_disk){.sim = sim,
                                     .index = index,
+                                    .store.run = store_run,
+                                    .note.run = note_run,
                                     .sync.run = sync_run,
                                     .interval.run = interval_run,
                                     .report.run = report_run};
+    commit_queue_init(&node->disk->queue, sim->swarm.sync, UINT64_MAX);
     list_init(&node->disk->scans_waiting);
 }
 

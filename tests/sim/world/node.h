@@ -1,7 +1,7 @@
 /* tests/sim/world/node.h - a simulated machine: process, clocks and disk.
  *
- * The disk outlives the process. A killed process keeps all of its commits. A power failure loses
- * some or all of the commits that were not synced. */
+ * The disk outlives the process. A killed process loses the commits that were not written. A power
+ * failure also loses some or all of those that were not synced. */
 #pragma once
 
 #include "base/list.h"
@@ -44,13 +44,9 @@ struct sim_node {
     bool turn_open, turn_writes;
     /* Disk. */
     struct sim_disk *disk;
-    struct list requests;                 /* Reads and scans in flight. */
-    uint64_t syncing_max;                 /* `applied_max` when the running sync began. */
-    uint64_t committed, syncing, durable; /* Commit numbers. `syncing` is 0 between syncs. */
-    uint64_t synced;   /* Below `durable` only if `sync` is `interval` or `os`. */
-    uint64_t awaited;  /* The last commit that is not deferred. */
-    uint64_t required; /* The last commit that is reported only after its sync. */
-    uint64_t wanted;   /* The last commit that needs a sync. */
+    struct list requests; /* Reads and scans in flight. */
+    /* The last commits of the running process that are closed, in the store, and reported. */
+    uint64_t committed, written, durable;
     uint64_t disk_slow_until_ns;
     unsigned disk_slow_factor;
     uint64_t syncs_hang_until_ns, reads_hang_until_ns;
@@ -131,11 +127,11 @@ void disk_read(struct sim *sim, unsigned index, const struct effect_disk_read *e
 /* Add a record or a deletion to the open batch. */
 void disk_put(struct sim *sim, unsigned index, const struct effect_disk_put *effect);
 void disk_delete(struct sim *sim, unsigned index, const struct effect_disk_delete *effect);
-/* Begin the scan that `effect` requests, once the open batch has been committed. The node later
+/* Begin the scan that `effect` requests, once all earlier changes are written. The node later
  * gets EVENT_DISK_SCAN. */
 void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *effect);
-/* Commit the open batch and schedule a sync. Return false if the commit failed; the process must
- * then exit without executing further effects. */
+/* Queue the open batch as a commit. Return false if it was written at once and that failed; the
+ * process must then exit without executing further effects. */
 bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect);
 /* Lose data on the disk of a node that is down, and return the kind of loss. The kind becomes
  * DATA_LOSS_MARKER if no rollback was possible. After a rollback, `copy` holds what the node will
@@ -151,6 +147,13 @@ const struct last_commit *disk_shared_marker(const struct sim *sim, unsigned ind
 
 /* Clear the shared-memory commit marker. */
 void disk_clear_shared_marker(struct sim *sim, unsigned index);
+/* Make the shared-memory commit marker say that the open batch has been closed. */
+void disk_note_batch_closed(struct sim *sim, unsigned index);
+/* Write the closed commits of a running node at once, so that its store is what a snapshot would
+ * hold. Return false if the disk hangs, or if the write has failed and ended the process. */
+bool disk_catch_up(struct sim *sim, unsigned index);
+/* Write all closed commits at once, as a process does before it exits by itself. */
+void disk_write_all(struct sim *sim, unsigned index);
 /* Sync the store and note that in the commit marker, as a graceful stop does. */
 void disk_close(struct sim *sim, unsigned index);
 /* Reopen the store for a new process. */
@@ -160,5 +163,6 @@ void disk_fail_write(struct sim *sim, unsigned index);
 
 /* End all faults of the disk and complete its pending requests at once. */
 void disk_end_faults(struct sim *sim, unsigned index);
-/* Cancel the requests of a process that has exited. With `power`, also lose unsynced commits. */
+/* Drop the requests and the unwritten commits of a process that has exited. With `power`, also
+ * lose unsynced commits. */
 void disk_node_gone(struct sim *sim, unsigned index, bool power);
