@@ -195,7 +195,7 @@ target_sources(rf_mutants INTERFACE $<TARGET_OBJECTS:rf_mutant_files>)
 target_compile_definitions(rf_mutants INTERFACE RINGFORT_MUTANTS)
 target_link_libraries(rf_mutants INTERFACE rf_testlib)
 foreach(name test_txn_scenarios test_page_gc test_notify test_edit test_feature_level test_convergent_replay
-             test_slow_commits)
+             test_slow_commits test_commit_queue)
   if(TEST ${name})
     target_link_libraries(${name} PRIVATE rf_mutants)
     set_tests_properties(${name} PROPERTIES LABELS not_short) # The short suite compiles no file twice.

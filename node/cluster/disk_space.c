@@ -1,5 +1,6 @@
 #include "node/cluster/disk_space.h"
 
+#include "base/mutant.h"
 #include "keyspace/membership.h"
 
 enum {
@@ -91,7 +92,7 @@ static void apply_stall(const struct disk_space_monitor *disk)
 
 void disk_space_on_blocked(struct disk_space_monitor *disk, bool is_blocked)
 {
-    disk->is_blocked = is_blocked;
+    disk->is_blocked = is_blocked && !MUTANT(full_queue_takes_writes);
     apply_stall(disk);
     node_env_mark(disk->env, DIRTY_VIEW);
     if (is_blocked) {

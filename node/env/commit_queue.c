@@ -144,7 +144,9 @@ struct commit_position commit_queue_await(struct commit_queue *queue)
     struct commit_position position = queue->closed;
 
     position.sequence += queue->open != NULL; /* The open batch gets this number or a higher one. */
-    want_written(queue, position);
+    if (!MUTANT(scan_wants_no_write)) {
+        want_written(queue, position);
+    }
     return position;
 }
 
@@ -164,7 +166,7 @@ uint64_t commit_queue_take_report(struct commit_queue *queue)
     uint64_t durable = queue->synced;
 
     /* A commit that needs no sync must still survive kill -9, and overtake none that needs one. */
-    if (queue->synced >= queue->required) {
+    if (queue->synced >= queue->required || MUTANT(reports_unsynced)) {
         durable = MAX(durable, MIN(queue->awaited, queue->written.sequence));
     }
     if (durable <= queue->reported) {

@@ -366,7 +366,8 @@ bool durability_lost_nothing(const struct durability *durability)
 static bool store_has_unnoted_write(const struct durability *durability, struct commit_id written)
 {
     return written.commit != 0 && durability->store.commit > written.commit &&
-           durability->store.commit <= durability->previous.closed.commit;
+           durability->store.commit <= durability->previous.closed.commit &&
+           !MUTANT(unnoted_write_rebuilds);
 }
 
 /* Return true if the previous process acknowledged unsynced commits, and nothing proves that they

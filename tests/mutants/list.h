@@ -307,6 +307,15 @@
     X(split_record_outlasts, 14, "a split that has ended does not excuse a later return")          \
     X(split_minority_serves, 14, "a member that recover dropped needs a majority")                 \
     X(split_router_follows, 14, "a router stays with a majority that recover dropped")             \
+    /* The queue of commits, after model/commit_queue_model.py. */                                 \
+    X(sync_covers_closed, 1, "a sync covers only the commits that were written before it")         \
+    X(reports_unwritten, 1, "a commit is reported only once it is written")                        \
+    X(reports_unsynced, 1, "no report overtakes a commit that must be synced")                     \
+    X(scan_overtakes_write, 0, "a scan waits until the closed commits are written")                \
+    X(actor_follows_written, 1, "a killed node keeps its actor only if it wrote all commits")      \
+    X(rebuild_follows_closed, 0, "a kill before a write causes no rebuild")                        \
+    X(unnoted_write_rebuilds, 0, "a kill between a write and its note causes no rebuild")          \
+    X(full_queue_takes_writes, 0, "a node refuses writes while its queue of commits is full")      \
     /* Nodes that lost data, and duplicate node ids. */                                            \
     X(commit_marker_ignored, 7, "startup compares the store with the commit marker")               \
     X(commit_marker_before_sync, 7, "the commit marker is written only after the sync")            \
@@ -565,6 +574,12 @@
     X(feature_level_peers_kept, 0, "a node that stores a level disconnects older programs")        \
     X(feature_level_join_unchecked, 0, "a program that lacks the level cannot join")
 
+/* The rules of the queue of commits that the simulator cannot see. It takes no snapshots, and no
+ * write is put off beyond a sync. tests/unit/node/env/test_commit_queue.c kills these mutants. */
+#define MUTANT_QUEUE_LIST(X)                                                                       \
+    X(snapshot_out_of_order, 0, "a snapshot is taken in its place among the commits")              \
+    X(scan_wants_no_write, 0, "a scan ends the delay of the writes that it waits for")
+
 enum mutant {
     MUTANT_none,
 #define X(name, guarantee, guard) MUTANT_##name,
@@ -574,6 +589,6 @@ enum mutant {
 #define X(name, guarantee, guard) MUTANT_##name,
     MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X) MUTANT_NOTIFY_LIST(X)
         MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X) MUTANT_CONVERGENT_LIST(X) MUTANT_LEVEL_LIST(X)
-            MUTANT_OVERLOAD_LIST(X) MUTANT_WAIT_LIST(X)
+            MUTANT_OVERLOAD_LIST(X) MUTANT_WAIT_LIST(X) MUTANT_QUEUE_LIST(X)
 #undef X
 };

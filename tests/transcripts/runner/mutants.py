@@ -32,6 +32,7 @@ KILLED_BY = {
     "all_hung_nodes_withdraw": "nodes_stay_ready_if_all_disks_hang",
     "cut_link_not_reported": "a_cut_link_holds_back_a_restart",
     "hung_voter_awaited": "a_hung_voter_is_not_awaited",
+    "full_queue_takes_writes": "a_full_queue_of_commits_delays_pulls",
     "minority_reason_reported": "a_stalled_replica_causes_no_error",
     "hung_voter_always_asked": "entries_for_a_hung_voter_are_bounded",
     "full_queue_drops_responses": "a_full_queue_keeps_the_responses",

@@ -1,7 +1,10 @@
 /* tests/unit/node/env/test_commit_queue.c - when commits are written, synced and reported. */
 #include "node/env/commit_queue.h"
 
+#include "base/mutant.h"
 #include "tests/lib/unit.h"
+
+enum mutant mutant_on;
 
 enum { BYTES_MAX = 4 * COMMIT_QUEUE_WRITE_BYTES };
 enum kind { PLAIN, MUST_SYNC, DEFERRED };
@@ -186,6 +189,43 @@ TEST(a_snapshot_keeps_its_place_among_the_commits)
     end();
 }
 
+static bool scan_makes_write_due(enum mutant mutant)
+{
+    mutant_on = mutant;
+    begin_with_running_sync();
+    close_commit(PLAIN);
+    (void)commit_queue_await(&queue);
+    bool is_due = commit_queue_is_write_due(&queue);
+    end();
+    mutant_on = MUTANT_none;
+    return is_due;
+}
+
+/* Return the last commit in a snapshot that is requested after commit 2. */
+static uint64_t last_commit_of_snapshot(enum mutant mutant)
+{
+    mutant_on = mutant;
+    begin(SYNC_ALWAYS);
+    close_commit(PLAIN);
+    commit_queue_snapshot(&queue, &(struct effect_disk_snapshot){.number = 1, .is_held = true});
+    close_commit(PLAIN);
+    while (queue.written.snapshots_count == 0) {
+        (void)write_next();
+    }
+    uint64_t last = queue.written.sequence;
+    end();
+    mutant_on = MUTANT_none;
+    return last;
+}
+
+TEST(the_mutants_of_scans_and_snapshots_are_detected)
+{
+    ck_assert(scan_makes_write_due(MUTANT_none));
+    ck_assert(!scan_makes_write_due(MUTANT_scan_wants_no_write));
+    ck_assert_uint_eq(last_commit_of_snapshot(MUTANT_none), 2);
+    ck_assert_uint_ne(last_commit_of_snapshot(MUTANT_snapshot_out_of_order), 2);
+}
+
 TEST(the_queue_is_full_from_its_limit_until_half_is_left)
 {
     begin(SYNC_ALWAYS);
@@ -216,4 +256,5 @@ UNIT_MAIN(a_commit_that_needs_no_sync_is_reported_once_it_is_written,
           many_bytes_are_written_beside_a_sync_that_does_not_cover_them,
           a_scan_waits_for_the_open_batch_but_for_no_sync,
           a_snapshot_keeps_its_place_among_the_commits,
+          the_mutants_of_scans_and_snapshots_are_detected,
           the_queue_is_full_from_its_limit_until_half_is_left)
