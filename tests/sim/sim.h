@@ -27,6 +27,7 @@
 #include "tests/sim/trace.h"
 #include "tests/sim/workload.h"
 #include "tests/sim/world/client.h"
+#include "tests/sim/world/disk.h"
 #include "tests/sim/world/net.h"
 #include "tests/sim/world/node.h"
 
