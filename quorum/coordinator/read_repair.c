@@ -42,21 +42,30 @@ static void avoid_read_repair(struct coordinator *coordinator, struct request *r
     }
 }
 
-/* Return true if the repair can proceed. Otherwise replicas are unreachable or short of disk space,
- * and the request has been answered, forwarded or failed, or is querying again. */
+/* Return true if the repair would change this node's own copy while its store takes no writes. */
+static bool needs_stopped_store(struct coordinator *coordinator, const struct request *request,
+                                const struct query_result *found)
+{
+    return coordinator->env->write_stall == WRITE_STALL_STOPPED &&
+           round_repair_changes_local(&request->round, found->local.object, &found->merged);
+}
+
+/* Return true if the repair can proceed. Otherwise replicas are unreachable or cannot store it, and
+ * the request has been answered, forwarded or failed, or is querying again. */
 static bool may_repair(struct coordinator *coordinator, struct request *request,
                        const struct query_result *found)
 {
     const struct local_record *local = &found->local;
     uint32_t ready = round_ready(&request->round);
     bool local_space = disk_space_here(coordinator->env, true);
+    bool is_stopped = needs_stopped_store(coordinator, request, found);
 
     ASSERT(request->state == REQUEST_DECIDING);
     if (request->op.one_round) { /* The repair is optional, and anti-entropy can do it later. */
-        if (!local_space) {
+        if (!local_space || is_stopped) {
             replicate_reply_when_durable(coordinator, request, local->sequence);
         }
-        return local_space;
+        return local_space && !is_stopped;
     }
     if (!tally_is_met(request->round.w, ready)) {
         request_fail_quorum(coordinator, request, OUTCOME_NO_QUORUM, request->round.w, ready);
@@ -64,6 +73,10 @@ static bool may_repair(struct coordinator *coordinator, struct request *request,
     }
     if (!local_space || !tally_is_met(request->round.w, request_writable(request))) {
         avoid_read_repair(coordinator, request, local->object);
+        return false;
+    }
+    if (is_stopped) {
+        coordinator_forward_or_refuse(coordinator, request, REFUSE_BUSY);
         return false;
     }
     return true;

@@ -979,20 +979,34 @@ bool round_merge(struct round *round, const struct object *local, int64_t wall_m
            actor_fence_admits(rounds->fence, partition, &merged->object);
 }
 
-bool round_repair_local(struct round *round, const struct object *local,
+/* Make `repaired` a copy of `local` with the repair applied. Return true if the two differ. */
+static bool repair_copy(const struct round *round, const struct object *local,
                         const struct merged *merged, struct object *repaired)
 {
     struct env *env = round->rounds->env;
-    struct vnode_layer *layer = round->rounds->layer;
 
     *repaired = object_clone(local, &env->step);
-    hlc_observe(env, merged->timestamp_max);
-    if (!vnode_repair(&layer->vnodes.partitions[round->options.partition], repaired,
-                      merged->object.versions, merged->object.versions_count, merged->obsolete,
-                      merged->obsolete_count, &env->step)) {
+    return vnode_repair(&round->rounds->layer->vnodes.partitions[round->options.partition],
+                        repaired, merged->object.versions, merged->object.versions_count,
+                        merged->obsolete, merged->obsolete_count, &env->step);
+}
+
+bool round_repair_changes_local(const struct round *round, const struct object *local,
+                                const struct merged *merged)
+{
+    struct object repaired;
+
+    return repair_copy(round, local, merged, &repaired);
+}
+
+bool round_repair_local(struct round *round, const struct object *local,
+                        const struct merged *merged, struct object *repaired)
+{
+    hlc_observe(round->rounds->env, merged->timestamp_max);
+    if (!repair_copy(round, local, merged, repaired)) {
         return false;
     }
-    store_save(&layer->store, round->options.key, repaired, local);
+    store_save(&round->rounds->layer->store, round->options.key, repaired, local);
     return true;
 }
 

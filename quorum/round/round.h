@@ -248,6 +248,9 @@ MUST_CHECK bool round_merge(struct round *round, const struct object *local, int
  * the current step. Return true if it differs from `local`, and is in the open batch. */
 bool round_repair_local(struct round *round, const struct object *local,
                         const struct merged *merged, struct object *repaired);
+/* Return true if round_repair_local would save a record. */
+bool round_repair_changes_local(const struct round *round, const struct object *local,
+                                const struct merged *merged);
 /* Return true if responses must be replaced, because their replicas may have silently lost a
  * version. The round then continues without them, and may call back. Also return true, after
  * on_restart, if they dispute a version on which a third replica can report. */
