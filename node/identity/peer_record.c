@@ -26,6 +26,7 @@ static void store(struct peer_records *records, uint16_t member)
     be64_set(value + 21, record->commit);
     be64_set(value + RECORD_ADMITTED_AT, records->members->items[member].admitted);
     record->dirty = false;
+    records->stored_sequence = keyspace_sequence(records->env->keyspace);
     durability_put_insignificant(records->durability, (struct bytes){name, sizeof(name)},
                                  (struct bytes){value, sizeof(value)});
 }
@@ -73,7 +74,9 @@ void peer_record_flush(struct peer_records *records)
 
 void peer_record_on_tick(struct peer_records *records)
 {
-    if (records->env->now.ns >= records->store_at_ns) {
+    /* While the disk hangs, each further commit would stay in memory. */
+    if (records->env->now.ns >= records->store_at_ns &&
+        records->stored_sequence <= records->durability->durable) {
         peer_record_flush(records);
     }
 }

@@ -29,7 +29,8 @@ struct peer_records {
     struct durability *durability;
     struct actor *actor;
 
-    uint64_t store_at_ns; /* When dirty records are next stored. */
+    uint64_t store_at_ns;     /* When dirty records are next stored. */
+    uint64_t stored_sequence; /* The commit in which a record was last stored. */
     struct peer_record items[CONFIGURATION_MEMBERS_MAX];
 };
 
@@ -54,7 +55,7 @@ void peer_record_on_rollback(struct peer_records *records, struct connection *co
                              const struct control *control);
 /* Forget a member whose index passes to a new member. The stored record is ignored from now on. */
 void peer_record_forget_member(struct peer_records *records, uint16_t member);
-/* Store the dirty records if that is due. */
+/* Store the dirty records if that is due, and the previous ones are durable. */
 void peer_record_on_tick(struct peer_records *records);
 /* Store the dirty records now. */
 void peer_record_flush(struct peer_records *records);

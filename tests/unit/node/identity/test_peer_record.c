@@ -1,6 +1,9 @@
 /* tests/unit/node/identity/test_peer_record.c - recognizing an old copy of a data directory. */
 #include "node/identity/peer_record.h"
 
+#include "base/time_units.h"
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
 
 /* Compare a claim with a record of store epoch 3, boot 7, run id 70 and commit 100. */
@@ -41,6 +44,36 @@ TEST(there_is_no_rollback_without_a_record_or_a_run_id)
     ck_assert(!is_rollback(3, 1, 0, 0));
 }
 
+/* Make the first two nodes commit once a second. The third learns of that from their PINGs. */
+static void write_for_seconds(struct cluster *cluster, unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++) {
+        struct resp_value reply = cluster_call(cluster, 0, 0, "SET k v");
+        ck_assert(resp_is_simple(&reply, "OK"));
+        cluster_run(cluster, NS_PER_SECOND);
+    }
+}
+
+TEST(a_node_whose_disk_hangs_queues_no_further_commits)
+{
+    struct cluster cluster;
+
+    cluster_init(&cluster, 3);
+    cluster_set_members(&cluster, 3);
+    cluster.options->partitions = 4;
+    for (unsigned i = 0; i < 3; i++) {
+        cluster_start(&cluster, i);
+    }
+    cluster_run(&cluster, 5 * NS_PER_SECOND);
+    cluster_hang_disk(&cluster, 2, cluster.now_ns + 100 * NS_PER_SECOND);
+    write_for_seconds(&cluster, 20);
+    uint64_t committed = cluster.hosts[2].committed;
+    write_for_seconds(&cluster, 60);
+    ck_assert_uint_eq(cluster.hosts[2].committed, committed);
+    cluster_release(&cluster);
+}
+
 UNIT_MAIN(the_same_process_and_a_complete_successor_are_accepted,
           a_new_process_with_fewer_commits_or_boots_is_a_rollback,
-          a_different_store_epoch_decides_alone, there_is_no_rollback_without_a_record_or_a_run_id)
+          a_different_store_epoch_decides_alone, there_is_no_rollback_without_a_record_or_a_run_id,
+          a_node_whose_disk_hangs_queues_no_further_commits)
