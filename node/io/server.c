@@ -498,6 +498,8 @@ static void start_node(struct server *server)
     step_all(server, &event);
 }
 
+static void report_stats(void *context);
+
 /* Replace a store that the core found corrupt while loading, before it acknowledged anything. */
 static void restart_with_empty_store(struct server *server)
 {
@@ -515,6 +517,8 @@ static void restart_with_empty_store(struct server *server)
         log_fatal(&server->log, "this node cannot start without a store");
     }
     disk_attach(&server->disk, server->datadir.storage, &server->datadir.file, server->datadir.shm);
+    upkeep_release(&server->upkeep); /* Its figures describe the corrupt store. */
+    upkeep_init(&server->upkeep, &server->datadir, &server->disk, report_stats, server);
     node_free(server->node);
     create_node(server);
     join_if_needed(server);
@@ -708,6 +712,9 @@ static void report_stats(void *context)
                                 .syncs = figures->storage.syncs};
 
     uv_timer_stop(&server->late_stats);
+    if (server->is_stopped) {
+        return; /* disk_watch could start a read, although the disk must stay idle now. */
+    }
     step_profile_enter(&server->profile, work_of_event(EVENT_STATS), NULL);
     process_stats(&stats);
     stats.cpu_percent = measure_cpu_percent(server, stats.cpu_user_us + stats.cpu_system_us);
