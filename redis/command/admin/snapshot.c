@@ -34,6 +34,30 @@ enum run run_rf_snapshot_members(struct invocation *in)
     return RUN_REPLIED;
 }
 
+/* The state of the call is the damage count for the reply, or NULL if the reply is OK. */
+static void on_stored(struct call *call, const void *answer)
+{
+    const bool *is_stored = answer;
+    const int64_t *count = call->state;
+    struct reply reply = call_reply(call);
+
+    if (!*is_stored) {
+        reply_error(&reply, "BUSY too many requests in flight");
+    } else if (count != NULL) {
+        reply_integer(&reply, *count);
+    } else {
+        reply_ok(&reply);
+    }
+    call_finish(call);
+}
+
+static enum run reply_when_stored(struct invocation *in)
+{
+    operation_query(in->call, (struct cluster_query){.kind = CLUSTER_QUERY_LAST_BACKUP}, on_stored,
+                    &(bool){false});
+    return RUN_STARTED;
+}
+
 enum run run_rf_snapshot_complete(struct invocation *in)
 {
     const struct clients_io *io = &in->clients->io;
@@ -44,7 +68,7 @@ enum run run_rf_snapshot_complete(struct invocation *in)
     } else if (!io->record_backup(io->context, (uint64_t)wall_ms)) {
         reply_error(&in->reply, "ERR the time is in the future");
     } else {
-        reply_ok(&in->reply);
+        return reply_when_stored(in);
     }
     return RUN_REPLIED;
 }
@@ -61,9 +85,14 @@ enum run run_rf_snapshot_damage(struct invocation *in)
                            DAMAGE_STEP_MAX);
         return RUN_REPLIED;
     }
+    if (count == 0) { /* The caller only reads the count, and need not wait for the disk. */
+        reply_integer(&in->reply, (int64_t)present);
+        return RUN_REPLIED;
+    }
     io->record_backup_damage(io->context, (uint64_t)count);
-    reply_integer(&in->reply, MAX((int64_t)present, count));
-    return RUN_REPLIED;
+    int64_t *raised = call_set_state(in->call, mem_alloc(sizeof(*raised)), NULL);
+    *raised = MAX((int64_t)present, count);
+    return reply_when_stored(in);
 }
 
 static void on_counted(struct call *call, const void *answer)

@@ -8,13 +8,13 @@
  * the node that replies or else 0. The port is 0 while it is unknown. Other routers are left out,
  * because they store nothing. */
 enum run run_rf_snapshot_members(struct invocation *in);
-/* RF.SNAPSHOT COMPLETE unix-ms: record the time of a backup, which the node then stores and passes
- * to the others in the background. Errors: -ERR for a time that is not positive or in the future.
- */
+/* RF.SNAPSHOT COMPLETE unix-ms: store the time of a backup, which the node also passes to the
+ * others in the background. Errors: -ERR for a time that is not positive or in the future, and
+ * -BUSY. */
 enum run run_rf_snapshot_complete(struct invocation *in);
 /* RF.SNAPSHOT DAMAGE count: raise the damage count (node/cluster/last_backup.h) to at least
- * `count`, and reply with it. Errors: -ERR for a count that is negative or far above the present
- * one. */
+ * `count`, and reply with it once it is stored. Errors: -ERR for a count that is negative or far
+ * above the present one, and -BUSY. */
 enum run run_rf_snapshot_damage(struct invocation *in);
 /* RF.SNAPSHOT KEYS: reply with what DBSIZE finds in each database, also in cluster mode. Errors:
  * -TRYAGAIN if some partition cannot be counted. */
