@@ -124,7 +124,7 @@ def an_application_that_met_no_fault_is_pointed_out(_):
 
 def another_signal_does_not_reach_nft(_):
     """The terminal sends Ctrl-C to the whole process group, also while nft removes the machine's rules."""
-    program = "import signal; from tests.chaos import users; signal.signal(signal.SIGINT, print); users.nft('')"
+    program = "import signal; from chaos import users; signal.signal(signal.SIGINT, print); users.nft('')"
     with tempfile.TemporaryDirectory() as directory:
         nft = pathlib.Path(directory, "nft")
         nft.write_text("#!/bin/sh\nkill -INT -$PPID\n")
