@@ -403,13 +403,18 @@ uint64_t disk_unwritten_bytes(struct disk *disk)
     return bytes;
 }
 
-void disk_wait_written(struct disk *disk)
+void disk_wait_written(struct disk *disk, uint64_t timeout_ms)
 {
     uv_mutex_lock(&disk->mutex);
     (void)commit_queue_await(&disk->queue);
     uv_cond_signal(&disk->wake_thread);
     while (!commit_position_is_reached(disk->queue.closed, disk->queue.written)) {
-        uv_cond_wait(&disk->on_written, &disk->mutex);
+        if (timeout_ms == 0) {
+            uv_cond_wait(&disk->on_written, &disk->mutex);
+        } else if (uv_cond_timedwait(&disk->on_written, &disk->mutex, timeout_ms * NS_PER_MS) !=
+                   0) {
+            break;
+        }
     }
     uv_mutex_unlock(&disk->mutex);
 }
@@ -846,7 +851,7 @@ void disk_detach(struct disk *disk)
         list_remove(&task->link);
         task_free(task);
     }
-    disk_wait_written(disk);
+    disk_wait_written(disk, 0 /* timeout_ms */);
     uv_mutex_lock(&disk->mutex);
     disk->is_stopping = true;
     uv_cond_broadcast(&disk->wake_thread);

@@ -122,8 +122,9 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
 void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect);
 /* Return the memory of the commits that are not written yet. They will need as much disk space. */
 uint64_t disk_unwritten_bytes(struct disk *disk);
-/* Block until the closed commits are written. This is for a process that is about to exit. */
-void disk_wait_written(struct disk *disk);
+/* Block until the closed commits are written. This is for a node that is about to stop. Give up if
+ * no write has ended for `timeout_ms`, unless that is 0. */
+void disk_wait_written(struct disk *disk, uint64_t timeout_ms);
 /* Return the durations of the syncs of the store since the process started. */
 struct duration_histogram disk_fsyncs(struct disk *disk);
 /* End the process if RocksDB's background work has failed, and log compactions that ran out of

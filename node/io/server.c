@@ -253,7 +253,8 @@ static void execute(struct server *server, const struct effect *effect)
         break;
     case EFFECT_FATAL:
         log_tick(&server->log, true /* all */);
-        disk_wait_written(&server->disk); /* The store may record why the node ends. */
+        /* The store may record why the node ends, but a hung disk must not keep it running. */
+        disk_wait_written(&server->disk, SERVER_STOP_MS);
         log_last(&server->log, "%s", effect->fatal.text);
         if (node_has_left(server->node) && server->options->rejoin_id[0] != '\0' &&
             has_identity(server)) {
@@ -498,7 +499,7 @@ static void start_node(struct server *server)
     step_all(server, &event);
 }
 
-static void report_stats(void *context);
+static void on_upkeep_done(void *context);
 
 /* Replace a store that the core found corrupt while loading, before it acknowledged anything. */
 static void restart_with_empty_store(struct server *server)
@@ -507,7 +508,7 @@ static void restart_with_empty_store(struct server *server)
     snprintf(why, sizeof(why), "%s cannot be read", server->corruption);
     server->corruption = NULL;
     systemd_keeper_start(&server->keeper);
-    disk_wait_written(&server->disk);
+    disk_wait_written(&server->disk, 0 /* timeout_ms */);
     datadir_quiesce(&server->datadir);
     bool is_prepared = datadir_keep_configuration(&server->datadir);
     disk_detach(&server->disk);
@@ -518,7 +519,7 @@ static void restart_with_empty_store(struct server *server)
     }
     disk_attach(&server->disk, server->datadir.storage, &server->datadir.file, server->datadir.shm);
     upkeep_release(&server->upkeep); /* Its figures describe the corrupt store. */
-    upkeep_init(&server->upkeep, &server->datadir, &server->disk, report_stats, server);
+    upkeep_init(&server->upkeep, &server->datadir, &server->disk, on_upkeep_done, server);
     node_free(server->node);
     create_node(server);
     join_if_needed(server);
@@ -699,9 +700,8 @@ static void watch_membership(struct server *server)
 }
 
 /* Pass the figures of the process to the core. Those of the disk are from the last upkeep. */
-static void report_stats(void *context)
+static void report_stats(struct server *server)
 {
-    struct server *server = context;
     const struct upkeep_figures *figures = &server->upkeep.figures;
     struct shell_stats stats = {.syscalls_read = server->loop.syscalls_read,
                                 .syscalls_write = server->loop.syscalls_write,
@@ -736,6 +736,14 @@ static void report_stats(void *context)
     step_all(server, &event);
     report_readiness(server);
     watch_membership(server);
+}
+
+static void on_upkeep_done(void *context)
+{
+    struct server *server = context;
+
+    upkeep_lower_shrinkage(&server->upkeep, node_shrinkage(server->node));
+    report_stats(server);
 }
 
 static void on_late_stats(uv_timer_t *handle)
@@ -800,7 +808,7 @@ static void on_signal(uv_signal_t *handle, int number)
 static void server_finish(struct server *server)
 {
     loop_flush(&server->loop); /* Send the last replies. */
-    disk_wait_written(&server->disk);
+    disk_wait_written(&server->disk, 0 /* timeout_ms */);
     datadir_quiesce(&server->datadir);
     bool sets_store_aside = server->restarts && server->sets_store_aside &&
                             datadir_keep_configuration(&server->datadir);
@@ -1019,7 +1027,7 @@ int server_run(struct options *options, const struct redis_client_options *clien
                   &server->datadir.file, server->datadir.shm);
         server->disk.on_corrupt_file = on_corrupt_file;
         server->disk.context = &server->upkeep;
-        upkeep_init(&server->upkeep, &server->datadir, &server->disk, report_stats, server);
+        upkeep_init(&server->upkeep, &server->datadir, &server->disk, on_upkeep_done, server);
         create_node(server);
         server_start(server);
         systemd_keeper_stop(&server->keeper);

@@ -71,12 +71,8 @@ static void run_job(uv_work_t *work)
 static void end_job(uv_work_t *work, int status)
 {
     struct upkeep *upkeep = work->data;
-    uint64_t *shrinkage = upkeep->input.shrinkage;
 
     ASSERT(status == 0); /* Nothing is ever cancelled. */
-    for (size_t i = 0; i < STORAGE_RANGES_COUNT; i++) {
-        shrinkage[i] -= MIN(shrinkage[i], upkeep->shrinkage[i]);
-    }
     /* A report from before the latest order would describe an earlier compaction. */
     if (upkeep->orders.compacts || upkeep->orders.cancels) {
         upkeep->job_figures.compaction = upkeep->figures.compaction;
@@ -96,8 +92,17 @@ void upkeep_start(struct upkeep *upkeep, struct upkeep_input input)
     upkeep->job_orders = upkeep->orders;
     upkeep->orders = (struct upkeep_orders){0};
     memcpy(upkeep->shrinkage, input.shrinkage, sizeof(upkeep->shrinkage));
+    upkeep->input.shrinkage = NULL;
     int result = uv_queue_work(&upkeep->loop->uv, &upkeep->work, run_job, end_job);
     ASSERT(result == 0);
+}
+
+void upkeep_lower_shrinkage(const struct upkeep *upkeep, uint64_t *shrinkage)
+{
+    ASSERT(!upkeep->is_running);
+    for (size_t i = 0; i < STORAGE_RANGES_COUNT; i++) {
+        shrinkage[i] -= MIN(shrinkage[i], upkeep->shrinkage[i]);
+    }
 }
 
 void upkeep_order_compaction(struct upkeep *upkeep, bool starts)

@@ -27,9 +27,9 @@ struct upkeep_orders {
 
 /* The state of the node that a job needs. */
 struct upkeep_input {
-    uint64_t *shrinkage;   /* See node_shrinkage. It must stay valid until the job has ended. */
-    uint8_t feature_level; /* The adopted one. */
-    bool is_member;        /* The node accepts traffic; see departure_note_member. */
+    const uint64_t *shrinkage; /* See node_shrinkage. upkeep_start copies it. */
+    uint8_t feature_level;     /* The adopted one. */
+    bool is_member;            /* The node accepts traffic; see departure_note_member. */
 };
 
 struct upkeep {
@@ -64,6 +64,10 @@ void upkeep_init(struct upkeep *upkeep, struct datadir *datadir, struct disk *di
 void upkeep_release(struct upkeep *upkeep);
 /* Start a job, unless one is running. A job ends the process if the store has failed or is gone. */
 void upkeep_start(struct upkeep *upkeep, struct upkeep_input input);
+/* Lower `shrinkage` by what the last job has planned to compact. Call this once from `on_done`,
+ * with the node's present array: a starting node may have replaced the one that the job has copied.
+ */
+void upkeep_lower_shrinkage(const struct upkeep *upkeep, uint64_t *shrinkage);
 /* Compact the whole store from the next job on, or with `starts` false, cancel that. */
 void upkeep_order_compaction(struct upkeep *upkeep, bool starts);
 /* Call datadir_resume_writes, from a thread other than the event loop. */
