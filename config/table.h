@@ -355,9 +355,9 @@ OPTION("transfer-bytes-per-second", uint64_t, transfer_bytes_per_second,
     "Maximum rate at which this node sends partition transfers.")
 OPTION("background-share-percent", uint32_t, background_share_percent, RANGE(NUMBER, 1, 100), "30",
     SET_AT_RUN_TIME,
-    "Share of this node's time for partition transfers, long catch-ups, backlogs of tombstones and "
-    "backups while the cluster has clients. A higher value ends them sooner, at the cost of "
-    "latency.")
+    "Share of this node's time for partition transfers, long catch-ups, backlogs of tombstones, "
+    "the deletion of flushed keys and backups while the cluster has clients. A higher value ends "
+    "them sooner, at the cost of latency.")
 OPTION("background-min-rate", uint32_t, background_min_rate, RANGE(NUMBER, 0, 100000000), "0",
     SET_AT_RUN_TIME,
     "Use background-share-percent instead.", OPTION_RETIRED)

@@ -996,11 +996,6 @@ void kept_flushes_on_request(struct kept_flushes *kept, const struct kept_reques
     reply(waiter, &body);
 }
 
-static bool keeps_any(const struct kept_flushes *kept)
-{
-    return kept->count > 0;
-}
-
 static struct undo_hooks hooks_of(struct kept_flushes *kept)
 {
     return (struct undo_hooks){
@@ -1012,7 +1007,6 @@ static struct undo_hooks hooks_of(struct kept_flushes *kept)
         .on_swept = on_swept,
         .is_copying = is_copying,
         .has_foreign_pages = has_foreign_pages,
-        .keeps_any = keeps_any,
         .is_running = is_undo_running,
     };
 }

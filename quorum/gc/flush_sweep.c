@@ -17,23 +17,13 @@
 #include "ring/slot.h"
 
 enum {
-    SCAN_BYTES_MAX = 4 * 1024 * 1024,
-    KEYS_MAX = 1000,     /* The keys between two pauses. Each of them may need a write. */
-    KEYS_BUSY_MAX = 100, /* That limit while clients are active. */
-    KEYS_FIRST = 16,     /* The keys of the first scan. */
-    SEEK_KEYS = 3,       /* A scan counts as this many keys more. */
-    COPY_BYTES = 8192,   /* So many bytes that are set aside for an undo count as a key. */
-    PAUSE_MS = 10,
-    IDLE_MS = 250, /* The polling interval while nothing is due. */
+    /* A scan reads at most this many keys, and as many kilobytes. Each key may need a write. */
+    SCAN_UNITS_MAX = 1000,
+    KEYS_FIRST = 16, /* The keys of the first scan. */
+    IDLE_MS = 250,   /* The polling interval while nothing is due. */
 };
 
 static void advance(struct flush_sweep *flush);
-
-static void sleep_ms(struct flush_sweep *flush, uint64_t delay_ms)
-{
-    flush->work = 0;
-    timer_set(flush->env->background, &flush->timer, flush->env->now.ns + delay_ms * NS_PER_MS);
-}
 
 static void on_timer(void *context, struct timer *timer)
 {
@@ -58,6 +48,13 @@ void flush_sweep_release(struct flush_sweep *flush)
     buf_release(&flush->from_key);
 }
 
+/* Return true if the sweep has no share, because it frees a full disk or an undo waits for it. */
+static bool is_urgent(const struct flush_sweep *flush)
+{
+    return !disk_space_here(flush->env, false /* deletes */) ||
+           undo_is_running(&flush->sweep->store->undo);
+}
+
 /* -- Records. */
 
 /* Keep the range tombstones of the partition, and repeat its pass later. */
@@ -78,6 +75,9 @@ static void count_down(struct flush_sweep *flush)
 {
     ASSERT(flush->pending > 0);
     if (--flush->pending == 0) {
+        if (!is_urgent(flush)) {
+            throttle_charge(flush->env, flush->began_ns);
+        }
         advance(flush);
     }
 }
@@ -185,7 +185,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
 {
     struct flush_sweep *flush = context;
     uint32_t flushed = 0;
-    size_t copied = 0;
+    size_t bytes = 0;
 
     (void)id;
     buf_clear(&flush->from_key);
@@ -199,9 +199,9 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
         return;
     }
     for (size_t i = 0; i < count; i++) {
+        bytes += entries[i].value.size;
         if (key_has_slot(entries[i].key) && is_flushed(flush, key_database(entries[i].key))) {
             flushed++;
-            copied += undo_keeps_any(&flush->sweep->store->undo) ? entries[i].value.size : 0;
             read_entry(flush, &entries[i]);
         }
     }
@@ -209,7 +209,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
         continue_after(flush, entries[count - 1].key);
     }
     flush->scan_max = MAX(1 + 2 * flushed, flushed == count ? flush->scan_max : 0);
-    flush->work += (uint32_t)(count + copied / COPY_BYTES) + SEEK_KEYS;
+    throttle_end(&flush->stream, count + bytes / 1024);
     count_down(flush);
 }
 
@@ -253,7 +253,7 @@ static bool begin_pass(struct flush_sweep *flush)
         seek(flush, slot_partition_first(index, count), 0);
         return true;
     }
-    sleep_ms(flush, IDLE_MS);
+    timer_set(flush->env->background, &flush->timer, flush->env->now.ns + IDLE_MS * NS_PER_MS);
     return false;
 }
 
@@ -261,11 +261,9 @@ static bool begin_pass(struct flush_sweep *flush)
 static void advance(struct flush_sweep *flush)
 {
     struct env *env = flush->env;
-    /* Freeing a full disk is urgent, and so is an undo. */
-    bool yields = sweep_has_clients(flush->sweep) && disk_space_here(env, false /* deletes */) &&
-                  !undo_is_running(&flush->sweep->store->undo);
-    uint32_t keys_max = yields ? KEYS_BUSY_MAX : KEYS_MAX;
+    uint32_t units = SCAN_UNITS_MAX;
     uint32_t first, end;
+    uint64_t retry_ns;
 
     ASSERT(flush->pending == 0);
     while (flush->from_key.size == 0) {
@@ -276,13 +274,18 @@ static void advance(struct flush_sweep *flush)
             return;
         }
     }
-    if (flush->work >= keys_max) {
-        sleep_ms(flush, (uint64_t)PAUSE_MS * (flush->work / keys_max));
-        return;
+    if (!is_urgent(flush)) {
+        if (!throttle_permits(env, &flush->stream, &retry_ns)) {
+            timer_set(env->background, &flush->timer, retry_ns);
+            return;
+        }
+        throttle_begin(env, &flush->stream);
+        units = throttle_step_units(env, units);
     }
     partition_slots(env, flush->partition, &first, &end);
     flush->pending = 1;
+    flush->began_ns = env->now.ns;
     range_scan(env, (struct scan_waiter){on_scan, flush, 0},
                (struct scan_range){buf_bytes(&flush->from_key), key_at_slot(&env->step, end),
-                                   MIN(flush->scan_max, keys_max - flush->work), SCAN_BYTES_MAX});
+                                   MIN(flush->scan_max, units), units * 1024});
 }

@@ -443,7 +443,8 @@ static void on_batch_end(void *context, enum err err)
     set_next(sweep, MAX(sweep->resume_ns, now_ns + deletes / DELETES_PER_MS * NS_PER_MS));
 }
 
-bool sweep_has_clients(const struct sweep *sweep)
+/* Return true if clients are active, so that batches should be small. */
+static bool has_clients(const struct sweep *sweep)
 {
     return sweep->env->now.ns - sweep->env->last_request_ns < BUSY_MS * NS_PER_MS;
 }
@@ -466,7 +467,7 @@ static void earn_credit(struct sweep *sweep)
 static uint32_t allowed_keys(struct sweep *sweep, enum sweep_lane lane)
 {
     struct env *env = sweep->env;
-    uint32_t share = sweep_has_clients(sweep) ? KEYS_SHARE_BESIDE_CLIENTS : KEYS_SHARE;
+    uint32_t share = has_clients(sweep) ? KEYS_SHARE_BESIDE_CLIENTS : KEYS_SHARE;
     uint32_t credit = sweep->credit[lane], keys = credit + share;
     uint64_t retry_ns;
 

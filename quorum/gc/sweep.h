@@ -85,5 +85,3 @@ void sweep_key(struct sweep *sweep, struct bytes key);
 /* Do the same for a record that is in the cache, and apply the range tombstones to it. Return false
  * if the record is not in the cache. */
 bool sweep_cached_key(struct sweep *sweep, struct bytes key);
-/* Return true if clients are active, so that background work should be done in small batches. */
-bool sweep_has_clients(const struct sweep *sweep);

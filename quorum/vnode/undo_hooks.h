@@ -22,7 +22,6 @@ struct undo_hooks {
     void (*on_swept)(struct kept_flushes *, uint16_t);
     bool (*is_copying)(const struct kept_flushes *, uint16_t);
     bool (*has_foreign_pages)(const struct kept_flushes *, uint16_t, uint8_t);
-    bool (*keeps_any)(const struct kept_flushes *);
     bool (*is_running)(const struct kept_flushes *);
 };
 
@@ -84,12 +83,6 @@ static inline bool undo_has_foreign_pages(const struct undo_hooks *undo, uint16_
                                           uint8_t database)
 {
     return undo->kept != NULL && undo->has_foreign_pages(undo->kept, partition, database);
-}
-
-/* Return true if this node keeps a flush of any partition. */
-static inline bool undo_keeps_any(const struct undo_hooks *undo)
-{
-    return undo->kept != NULL && undo->keeps_any(undo->kept);
 }
 
 /* Return true while an operator undoes a flush. That undo waits for the sweep of the flush. */

@@ -364,6 +364,7 @@ static struct txn_cluster *cluster_new(uint16_t count, struct replica_set shape,
         .requests_max = 1024,
         .siblings_max = 8,
         .anti_entropy_interval_ms = 200,
+        .background_share_percent = 30,
     };
     for (uint16_t i = 0; i < count; i++) {
         struct txn_cluster_node *node = &cluster->nodes[i];

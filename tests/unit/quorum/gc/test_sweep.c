@@ -392,6 +392,88 @@ TEST(a_flush_reads_its_own_database_once)
     txn_cluster_free(cluster);
 }
 
+enum { FLUSHED_KEYS = 4000, POLL_MS = 250 };
+
+/* Return a node that has just flushed FLUSHED_KEYS keys, and has not begun to sweep them. */
+static struct txn_cluster *cluster_after_flush(void)
+{
+    struct txn_cluster *cluster = cluster_of(1);
+    uint16_t partition = partition_of_key(env_of(cluster), key_of(cluster, 0, 0));
+    uint16_t slot = (uint16_t)slot_partition_first(partition, TXN_CLUSTER_PARTITIONS);
+
+    set_keys(cluster, 0, FLUSHED_KEYS, 0);
+    run_op(cluster, (struct op){.kind = OP_DEL,
+                                .key = key_encode_range_tombstone(&cluster->arena, 0, slot)});
+    ck_assert_uint_gt(cluster->nodes[A].records_count, FLUSHED_KEYS);
+    return cluster;
+}
+
+/* Let time pass with clients, and return how many flushed keys are still stored. */
+static size_t unswept_after(struct txn_cluster *cluster, unsigned ms)
+{
+    const struct txn_cluster_node *node = &cluster->nodes[A];
+    size_t count = 0;
+
+    (void)run_clients(cluster, ms, 0);
+    for (size_t i = 0; i < node->records_count; i++) {
+        count += !key_is_range_tombstone(node->records[i].key);
+    }
+    return count;
+}
+
+TEST(the_sweep_of_a_flush_has_no_fixed_rate)
+{
+    struct txn_cluster *cluster = cluster_after_flush();
+
+    ck_assert_uint_eq(unswept_after(cluster, POLL_MS + 10), 0);
+    txn_cluster_free(cluster);
+}
+
+/* Work takes no time in this cluster, so only a write stall makes the throttle pause. */
+static struct txn_cluster *cluster_with_throttled_sweep(void)
+{
+    struct txn_cluster *cluster = cluster_after_flush();
+
+    write_stall_set(&cluster->nodes[A].keyspace->env, WRITE_STALL_DELAYED);
+    size_t unswept = unswept_after(cluster, POLL_MS + 500);
+    ck_assert_uint_lt(unswept, FLUSHED_KEYS);
+    ck_assert_uint_gt(unswept, FLUSHED_KEYS / 2);
+    return cluster;
+}
+
+TEST(the_sweep_of_a_flush_is_throttled_until_the_clients_leave)
+{
+    struct txn_cluster *cluster = cluster_with_throttled_sweep();
+
+    txn_cluster_run(cluster, SETTLE_MS);
+    ck_assert_uint_eq(unswept_after(cluster, 0), 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(the_sweep_of_a_flush_is_urgent_on_a_full_disk)
+{
+    struct txn_cluster *cluster = cluster_with_throttled_sweep();
+
+    cluster->nodes[A].keyspace->env.members[A].disk_space = DISK_SPACE_FULL;
+    ck_assert_uint_eq(unswept_after(cluster, 110), 0);
+    txn_cluster_free(cluster);
+}
+
+static bool is_always_running(const struct kept_flushes *kept)
+{
+    (void)kept;
+    return true;
+}
+
+TEST(the_sweep_of_a_flush_is_urgent_during_an_undo)
+{
+    struct txn_cluster *cluster = cluster_with_throttled_sweep();
+
+    cluster->nodes[A].keyspace->vnode.store.undo.is_running = is_always_running;
+    ck_assert_uint_eq(unswept_after(cluster, 110), 0);
+    txn_cluster_free(cluster);
+}
+
 TEST(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round)
 {
     enum { KEYS = 300 }; /* They need several turns of a pass. */
@@ -467,4 +549,8 @@ UNIT_MAIN(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round,
           a_write_that_keeps_the_ttl_does_not_write_the_index, the_scrub_restores_a_lost_entry,
           a_command_on_an_expired_key_is_repeated_until_it_succeeds,
           a_backlog_of_tombstones_is_read_once_when_all_replicas_have_them,
-          a_flush_reads_its_own_database_once, the_tombstone_queue_shrinks_once_it_is_empty)
+          the_sweep_of_a_flush_has_no_fixed_rate,
+          the_sweep_of_a_flush_is_throttled_until_the_clients_leave,
+          the_sweep_of_a_flush_is_urgent_on_a_full_disk,
+          the_sweep_of_a_flush_is_urgent_during_an_undo, a_flush_reads_its_own_database_once,
+          the_tombstone_queue_shrinks_once_it_is_empty)
