@@ -29,7 +29,7 @@ clear_dots_only (no implied tombstone), clear_rank_only (no C), clear_hides_only
 clear_forgotten_unswept (collected before keys are rewritten), clear_low_tag, clear_swallows (a later flush drops an
 earlier one's C), repair_drops_clear, range_tombstone_dropped (removed because another replica lacks it),
 transfer_drops_clear (the same in a partition transfer), chunk_without_clear (a chunk shows the effect of a range
-tombstone that it does not carry).
+tombstone that it does not carry), digests_without_clear (equal keys are skipped without the sender's range tombstones).
 
 Usage: range_tombstone_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
@@ -256,11 +256,29 @@ class Run:
     def exchange(self, n):
         r, q = self.reps[n], self.reps[self.rnd.choice([m for m in self.replicas if m != n])]
         q.sync()
+        self.skip_equal(r, q)
         answer = q.answer(r.clock) if self.rnd.random() >= self.full else None
         if not answer:
             self.join_chunk(r, q, self.keys[0])
         self.join(r, answer or q.full())
         self.report(q, r)
+
+    def skip_equal(self, r, q):
+        """Check that a transfer from q may skip the keys whose digests are equal. A digest describes the stored
+        versions, including flushed ones. Once r has stored q's range tombstones, a merge must not change such a key."""
+        equal = [k for k in self.keys if k in q.store and q.digest(k, sent=True) == r.digest(k)]
+        if not equal or not (r.clears() or q.clears()):
+            return
+        r, q = copy.deepcopy((r, q))
+        if "digests_without_clear" not in MUTANTS:
+            r.repair(ALL, q.store.get(ALL, {}), ())
+        for key in equal:
+            skipped = r.seen_as(key), set(r.residual.get(key, ()))
+            clock, _, hlc, records = q.state([key], None)
+            merged = copy.deepcopy(r)
+            merged.join((clock, {}, hlc, records))
+            if (merged.seen_as(key), merged.residual.get(key, set())) != (skipped[0], skipped[1] - merged.clock):
+                self.fail("%s skips %s, which a merge would change" % (r.node, key))
 
     def join_chunk(self, r, q, key):
         """Merge one chunk of a transfer that passed the key ALL before q's range tombstones were written. The
@@ -387,6 +405,7 @@ CAUGHT_BY = dict(
     range_tombstone_dropped=1419,
     transfer_drops_clear=153,
     chunk_without_clear=48,
+    digests_without_clear=1,
 )
 
 

@@ -18,13 +18,12 @@ enum {
     EQUAL_COST_DIVISOR = 16,
 };
 
-/* Return true if the digests describe what was written: no record is quarantined, and no range
- * tombstone hides any. A corrupt file does not change them. A receiver with the same digest
- * therefore has the very records that the sender can no longer read. */
-static bool digests_are_usable(const struct vnode_layer *layer, uint16_t partition)
+/* Return true if the digests describe what was written: no record is quarantined. A corrupt file
+ * does not change them. A receiver with the same digest therefore has the very records that the
+ * sender can no longer read. */
+static bool digests_are_usable(const struct vnode_layer *layer)
 {
-    return layer->quarantine.records.count == 0 &&
-           layer->vnodes.partitions[partition].range_tombstones_held == 0;
+    return layer->quarantine.records.count == 0;
 }
 
 /* Return the dots that a vnode has applied or stores, in `arena`. */
@@ -51,8 +50,7 @@ const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t pa
     partition_slots(env, partition, &begin, &end);
     ASSERT(first >= begin);
     ASSERT(first <= end);
-    list->usable =
-        digests_are_usable(layer, partition) && health_is_intact(&layer->health, partition);
+    list->usable = digests_are_usable(layer) && health_is_intact(&layer->health, partition);
     /* A receiver learns that a version is an orphan only when it merges the key, so a slot with an
      * orphan must not be skipped. */
     const bool *has_orphan = orphan_set_slots(&layer->orphans, partition);
@@ -82,7 +80,7 @@ static bool may_skip(const struct vnode_layer *layer, const struct digest_compar
 {
     return !comparison->copies_all &&
            (comparison->is_exact || placement_has_other_copy(layer->env, comparison->partition)) &&
-           digests_are_usable(layer, comparison->partition);
+           digests_are_usable(layer);
 }
 
 /* Compare the entries of a list with the local slots in the range `all`, and return the first run

@@ -9,6 +9,10 @@
  * model/partition_model.py). The receiver compares in the same step in which it moves its cursor,
  * so that no write can come between the two.
  *
+ * A digest includes flushed records until the sweep has rewritten them. The receiver must therefore
+ * store the sender's range tombstones before it compares. They then hide the same versions in both
+ * copies of an equal slot (skip_equal in model/range_tombstone_model.py).
+ *
  * A leaving member receives no more writes, so its slots soon differ from those of the replicas,
  * although it has nothing new. A replica therefore skips all of them if it has applied every dot
  * that the member has applied or stores.

@@ -639,7 +639,8 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
 }
 
 /* Compare the sender's digests with the local ones, advance the cursor past the slots that are
- * equal, and note which slots to copy next. receiver_has_unsynced_keys must be false. */
+ * equal, and note which slots to copy next. store_range_tombstones must have returned true for
+ * `response`, and receiver_has_unsynced_keys must be false. */
 static void skip_equal(struct receiver *receiver, const struct message_chunk *response)
 {
     const struct digest_comparison comparison = {
