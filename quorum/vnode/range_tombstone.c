@@ -57,7 +57,9 @@ void range_tombstone_apply_one(const struct range_tombstone *range, const struct
 void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct object *object,
                            bool implied)
 {
-    if (!may_apply(vnodes, key)) {
+    uint64_t arrived;
+
+    if (!may_apply(vnodes, key) || !range_tombstone_covers(vnodes, key, &arrived)) {
         return;
     }
     const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];

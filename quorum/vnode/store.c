@@ -585,9 +585,19 @@ void store_save_committed(struct store *store, struct bytes key, struct object *
     put_entry(store, key, &record, store->commit->sequence)->is_decided = is_decided;
 }
 
+/* Return true if a range tombstone applies to `key`. A save then needs the stored form of the
+ * record, which only the cache has. */
+static bool is_flushed(const struct store *store, struct bytes key)
+{
+    uint64_t arrived;
+
+    return store->vnodes->range_tombstones_count > 0 &&
+           range_tombstone_covers(store->vnodes, key, &arrived);
+}
+
 bool store_may_bypass_cache(struct store *store, struct bytes key)
 {
-    return store->vnodes->range_tombstones_count == 0 && !key_is_range_tombstone(key) &&
+    return !is_flushed(store, key) && !key_is_range_tombstone(key) &&
            (store->loads_count == 0 || !store_is_loading(store, key) ||
             MUTANT(transfer_overtakes_read)) &&
            find_entry(store, key) == NULL;
@@ -596,7 +606,7 @@ bool store_may_bypass_cache(struct store *store, struct bytes key)
 void store_save_uncached(struct store *store, struct bytes key, struct object *object,
                          const struct object *before)
 {
-    ASSERT(store->vnodes->range_tombstones_count == 0);
+    ASSERT(!is_flushed(store, key));
     ASSERT(!key_is_range_tombstone(key));
     store->uncached_sequence = store->commit->sequence;
     (void)write_record(store, key, object, before);

@@ -144,7 +144,7 @@ void store_save(struct store *store, struct bytes key, struct object *object,
 void store_save_committed(struct store *store, struct bytes key, struct object *object,
                           const struct object *before);
 /* Return true if store_save_uncached may write `key`: the key is neither cached nor being read, and
- * no range tombstone exists. */
+ * no range tombstone applies to it. */
 bool store_may_bypass_cache(struct store *store, struct bytes key);
 /* Save like store_save, but without a cache entry. `before` is the stored object: the caller has
  * read it with a range scan, and guarantees that the key has not changed since. */

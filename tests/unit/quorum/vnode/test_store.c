@@ -241,6 +241,8 @@ TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
     ck_assert(store_is_stale(store, fixture.key));
     ck_assert_uint_eq(cached(other, &sequence).versions->kind, VERSION_VALUE);
     ck_assert(!store_is_stale(store, other));
+    ck_assert(!store_may_bypass_cache(store, key_encode(&fixture.arena, 0, bytes_of("{key}2"))));
+    ck_assert(store_may_bypass_cache(store, key_encode(&fixture.arena, 1, bytes_of("{key}2"))));
     fixture_release(&fixture);
 }
 
