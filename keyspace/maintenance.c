@@ -5,6 +5,7 @@
 #include "keyspace/snapshot/description.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/scrub/compare.h"
+#include "quorum/transfer/data_loss.h"
 #include "quorum/vnode/vnodes.h"
 
 unsigned keyspace_actors_max(const struct keyspace *keyspace)
@@ -66,6 +67,26 @@ void keyspace_on_corrupt_file(struct keyspace *keyspace, struct now now)
 bool keyspace_has_corrupt_file(const struct keyspace *keyspace)
 {
     return keyspace->vnode.health.file_corrupt;
+}
+
+uint64_t keyspace_set_aside_proof(const struct keyspace *keyspace)
+{
+    return set_aside_proof(&keyspace->scrub.set_aside);
+}
+
+uint64_t keyspace_replicas_digest(const struct keyspace *keyspace)
+{
+    return set_aside_current_digest(&keyspace->scrub.set_aside);
+}
+
+bool keyspace_sees_damaged_replica(const struct keyspace *keyspace)
+{
+    return set_aside_sees_damage(&keyspace->scrub.set_aside);
+}
+
+void keyspace_set_old_store(struct keyspace *keyspace, bool exists)
+{
+    data_loss_set_old_store(&keyspace->transfers, exists);
 }
 
 unsigned keyspace_largest_keys(const struct keyspace *keyspace, uint8_t database,

@@ -38,6 +38,14 @@ uint32_t keyspace_scrub(struct keyspace *keyspace, struct now now, uint16_t firs
 void keyspace_on_corrupt_file(struct keyspace *keyspace, struct now now);
 /* Return true if this process has found a corrupt file in its store. */
 bool keyspace_has_corrupt_file(const struct keyspace *keyspace);
+/* Return set_aside_proof (scrub/set_aside.h). Call this only from io.discard_store. */
+uint64_t keyspace_set_aside_proof(const struct keyspace *keyspace);
+/* Return set_aside_current_digest. */
+uint64_t keyspace_replicas_digest(const struct keyspace *keyspace);
+/* Return set_aside_sees_damage. */
+bool keyspace_sees_damaged_replica(const struct keyspace *keyspace);
+/* Record whether a store that was set aside still uses disk space: see data_loss_set_old_store. */
+void keyspace_set_old_store(struct keyspace *keyspace, bool exists);
 /* Return the largest keys of a database that this node has scrubbed, as largest_list does. */
 unsigned keyspace_largest_keys(const struct keyspace *keyspace, uint8_t database,
                                struct large_key out[LARGEST_KEYS_MAX]);

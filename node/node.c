@@ -185,6 +185,8 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
      * only until the store is reopened (storage/rocks.h). */
     keyspace_set_cache_bytes(node->env.keyspace,
                              budget - MIN(stats->storage.cache_bytes, budget - budget / 8));
+    keyspace_set_old_store(node->env.keyspace,
+                           stats->old_stores.count > 0 || stats->old_stores.is_deleting);
     clients_on_stats(node->clients, node->env.now);
     capacity_on_stats(&node->capacity);
     member_health_on_stats(&node->health);
@@ -401,6 +403,20 @@ uint64_t *node_shrinkage(struct node *node)
 uint8_t node_feature_level(const struct node *node)
 {
     return node->topology.latest.feature_level;
+}
+
+uint64_t node_replicas_digest(const struct node *node)
+{
+    if (node->env.state != NODE_SERVING) {
+        return 0;
+    }
+    return wiring_confirm_digest(node, keyspace_replicas_digest(node->env.keyspace));
+}
+
+bool node_sees_damaged_replica(const struct node *node)
+{
+    return member_health_has_seen_corrupt_partner(&node->health) ||
+           (node->env.state == NODE_SERVING && keyspace_sees_damaged_replica(node->env.keyspace));
 }
 
 void node_step(struct node *node, const struct event *event, struct effects *effects)

@@ -59,5 +59,10 @@ bool node_has_handed_off(const struct node *node);
 uint64_t *node_shrinkage(struct node *node);
 /* Return the feature level that the cluster has adopted, or 0 while that is unknown. */
 uint8_t node_feature_level(const struct node *node);
+/* Return a digest of the other replicas of this node's partitions, or 0 unless all are known to be
+ * intact. If it equals the proof of an earlier EFFECT_DISK_CORRUPT, none has lost data since. */
+uint64_t node_replicas_digest(const struct node *node);
+/* Return whether one of those replicas has reported damage, which makes all earlier proofs void. */
+bool node_sees_damaged_replica(const struct node *node);
 /* For tests: return the keyspace, or NULL before EVENT_START. */
 const struct keyspace *node_keyspace(const struct node *node);

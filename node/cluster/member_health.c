@@ -309,6 +309,7 @@ void member_health_on_report(struct member_health *health, uint16_t member,
         checked.disk_is_slow = report->disk_is_slow || report->disk_hangs;
         checked.disk_is_too_slow = report->disk_hangs;
         checked.has_corrupt_file = report->has_corrupt_file;
+        health->has_seen_corrupt_partner |= report->has_corrupt_file && is_partner(health, member);
         store_heard(health, member, report->heard, (uint16_t)report->heard_count);
         for (uint32_t i = 0; i < report->unreached_count; i++) {
             if (report->unreached[i] < members->count && report->unreached[i] != member) {
@@ -324,6 +325,35 @@ void member_health_on_report(struct member_health *health, uint16_t member,
     if (store(&health->reports[member], checked)) {
         node_env_mark(health->env, DIRTY_VIEW);
     }
+}
+
+static bool is_sound(const struct member_health *health, uint16_t member)
+{
+    const struct peer_status *status = &health->links->peers[member].status;
+    const struct health_report *report = &health->reports[member];
+
+    for (unsigned i = 0; i < report->unreached_count; i++) {
+        if (is_partner(health, report->unreached[i])) {
+            return false;
+        }
+    }
+    return report->is_known && !report->has_corrupt_file && status->phase == PHASE_SERVING &&
+           !status->rebuilding;
+}
+
+bool member_health_partners_are_sound(const struct member_health *health)
+{
+    for (uint16_t i = 0; i < health->members->count; i++) {
+        if (is_partner(health, i) && !is_sound(health, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool member_health_has_seen_corrupt_partner(const struct member_health *health)
+{
+    return health->has_seen_corrupt_partner;
 }
 
 void member_health_describe(const struct member_health *health, uint16_t member,

@@ -42,6 +42,7 @@ struct member_health {
     unsigned late_count; /* The late samples since the disk was last prompt. */
     uint64_t late_ns;    /* The time of the last one. */
     bool is_withdrawn;
+    bool has_seen_corrupt_partner; /* Since this process began. */
     struct health_report {
         bool is_known, disk_is_slow, disk_is_too_slow, has_corrupt_file;
         uint16_t unreached_count;
@@ -72,6 +73,12 @@ struct control_health member_health_report_to(const struct member_health *health
  * the report, for a member that sends none or whose connection has closed. */
 void member_health_on_report(struct member_health *health, uint16_t member,
                              const struct control_health *report);
+/* Return true if every partner serves, and reports that it has no corrupt file and reaches the
+ * other partners. A partner whose disk was rolled back may learn of that only from one of those. */
+bool member_health_partners_are_sound(const struct member_health *health);
+/* Return true if a partner has reported a corrupt file to this process, even if it has restarted
+ * since and no longer knows of the file. */
+bool member_health_has_seen_corrupt_partner(const struct member_health *health);
 /* Set the fields of `out` that describe the health of a member, which may be this node. The list is
  * borrowed until DIRTY_VIEW is next set. */
 void member_health_describe(const struct member_health *health, uint16_t member,

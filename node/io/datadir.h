@@ -5,13 +5,20 @@
  *     DATA-DIR/commit-marker        the commit marker; see commit_marker.h
  *     DATA-DIR/configuration        the cluster's configuration, while the store is being replaced
  *     DATA-DIR/ballast              the ballast file; see ballast.h
- *     DATA-DIR/store.damaged-TIME   a corrupt store that was moved aside */
+ *     DATA-DIR/store.damaged-TIME   a corrupt store that was moved aside
+ *     DATA-DIR/store.damaged-TIME/proof   if present, the other replicas could replace that store
+ *     DATA-DIR/store.obsolete       a store that is being deleted
+ *
+ * The proof (quorum/scrub/set_aside.h) is written into the store just before the renaming, so that
+ * no crash can separate the two. If the store is still in place at the next start, it will take
+ * further writes, and the proof is removed. */
 #pragma once
 
 #include "node/io/commit_marker.h"
 #include "node/io/commit_shm.h"
 #include "node/io/compactor.h"
 #include "node/io/log.h"
+#include "redis/host/process.h"
 
 /* The remedy for a cluster or a data directory of version 1.0. */
 #define DATADIR_UPGRADE_ADVICE                                                                     \
@@ -35,6 +42,13 @@ struct datadir {
     bool is_quiesced;        /* The compactor has been released. */
     struct commit_shm *shm;  /* NULL if shared memory is unavailable. */
     struct last_commit last; /* The content of `shm` at startup. */
+};
+
+/* What decides whether the stores that were set aside are deleted. */
+struct datadir_review {
+    uint64_t free_bytes; /* UINT64_MAX if unknown. */
+    uint64_t digest;     /* See node_replicas_digest. */
+    bool sees_damage;    /* See node_sees_damaged_replica. */
 };
 
 /* Create the directory if necessary, and open the store and the commit marker. A store that
@@ -65,9 +79,17 @@ bool datadir_keep_configuration(struct datadir *datadir);
 void datadir_note_port_taken(const struct datadir *datadir, const char *address);
 /* Return true if `address` is the last one that was passed to datadir_note_port_taken. */
 bool datadir_port_was_taken(const struct datadir *datadir, const char *address);
-/* Move the closed store aside, so that the next start finds none; `why` goes to the log. Return
- * false after logging an error. */
-bool datadir_set_aside(struct datadir *datadir, const char *why);
+/* Move the closed store aside, so that the next start finds none; `why` goes to the log. A
+ * `proof` other than 0 is stored with it. Return false after logging an error. */
+bool datadir_set_aside(struct datadir *datadir, const char *why, uint64_t proof);
+/* Return the stores that were set aside and remain. If disk space is short, first give up one whose
+ * proof equals `digest`, by renaming it to store.obsolete. With `sees_damage`, remove all proofs
+ * instead. A failure is logged, and leaves the store in place. */
+struct old_stores datadir_review_old_stores(const struct datadir *datadir,
+                                            struct datadir_review review);
+/* Delete files of store.obsolete for about 50 ms, and then the directory if it is empty. A start
+ * deletes whatever is left (departure.h). A failure is logged. */
+void datadir_continue_deletion(const struct datadir *datadir);
 /* Check that the store is not of version 1.0, without changing any file. Call this before the store
  * is opened, which rewrites some. Return ERR_UNSUPPORTED with a message in `error`, or else OK,
  * even for a missing or corrupt store. */

@@ -110,11 +110,12 @@ bool departure_discard_if_due(struct log *log, const struct options *options)
 {
     const char *data_dir = options->data_dir;
     char mark[TEXT_SIZE], obsolete[PATH_SIZE], kept[PATH_SIZE];
-    int error = 0;
 
     path_of(data_dir, "store.obsolete", obsolete);
+    /* An earlier process may have left it. */
+    int error = access(obsolete, F_OK) == 0 ? directory_remove(obsolete) : 0;
     snprintf(kept, sizeof(kept), "%s/store.left-%lld", data_dir, (long long)time(NULL));
-    if (departure_of(data_dir, options->rejoin_id) == DEPARTURE_REJOINS) {
+    if (error == 0 && departure_of(data_dir, options->rejoin_id) == DEPARTURE_REJOINS) {
         bool has_handed_off = read_text(data_dir, MARK, mark) && mark[0] != '\0';
         log_line(log, has_handed_off ? LOG_INFO : LOG_WARNING,
                  "this node has left the cluster, and joins again because rejoin-id has changed; "
@@ -123,7 +124,7 @@ bool departure_discard_if_due(struct log *log, const struct options *options)
                  has_handed_off ? "" : kept);
         error = move_store(data_dir, has_handed_off ? obsolete : kept);
     }
-    if (error == 0 && access(obsolete, F_OK) == 0) { /* An earlier start may have left it. */
+    if (error == 0 && access(obsolete, F_OK) == 0) {
         error = directory_remove(obsolete);
     }
     if (error != 0) {

@@ -80,6 +80,7 @@ struct server {
     bool is_stopped;            /* EFFECT_STOPPED was received; no more steps run. */
     bool restarts;              /* The node starts again after it has stopped. */
     bool sets_store_aside;      /* It restarts with an empty store. */
+    uint64_t proof;             /* For the store that is set aside; see datadir_set_aside. */
     uint64_t founding_until_ms; /* The end of FOUNDING_MS, or 0. */
     char rejoin_address[128];   /* The member to join through after the restart, or "". */
 };
@@ -111,6 +112,7 @@ static void on_corrupt(struct server *server, const struct effect_disk_corrupt *
         /* The decision is not stored. After a crash, the other members may need this store. */
         server->sets_store_aside = !server->is_stopping;
         server->restarts |= server->sets_store_aside;
+        server->proof = effect->proof;
     } else {
         server->corruption = effect->what;
     }
@@ -708,6 +710,7 @@ static void report_stats(struct server *server)
                                 .slice_us_max = server->loop.slice_ns_max / 1000,
                                 .disk_free_bytes = figures->free_bytes,
                                 .compaction = figures->compaction,
+                                .old_stores = figures->old_stores,
                                 .storage = figures->storage,
                                 .syncs = figures->storage.syncs};
 
@@ -758,11 +761,15 @@ static void start_upkeep(struct server *server)
         return;
     }
     server->unchecked_bytes = 0;
-    upkeep_start(&server->upkeep,
-                 (struct upkeep_input){.shrinkage = node_shrinkage(server->node),
-                                       .feature_level = node_feature_level(server->node),
-                                       .is_member = !server->is_stopping &&
-                                                    node_accepts_traffic(server->node)});
+    struct upkeep_input input = {.shrinkage = node_shrinkage(server->node),
+                                 .feature_level = node_feature_level(server->node),
+                                 .is_member =
+                                     !server->is_stopping && node_accepts_traffic(server->node)};
+    if (server->upkeep.figures.old_stores.count > 0) {
+        input.replicas_digest = node_replicas_digest(server->node);
+        input.sees_damage = node_sees_damaged_replica(server->node);
+    }
+    upkeep_start(&server->upkeep, input);
 }
 
 static void on_second(uv_timer_t *handle)
@@ -815,7 +822,7 @@ static void server_finish(struct server *server)
     disk_close(&server->disk);
     upkeep_release(&server->upkeep);
     if (sets_store_aside) { /* After a failure, the node starts with the same store. */
-        (void)datadir_set_aside(&server->datadir, "a table file");
+        (void)datadir_set_aside(&server->datadir, "a table file", server->proof);
     }
     datadir_close(&server->datadir);
     client_set_close(&server->clients);

@@ -16,6 +16,7 @@ void upkeep_init(struct upkeep *upkeep, struct datadir *datadir, struct disk *di
                               .work.data = upkeep,
                               .figures.free_bytes = ballast_free_bytes(datadir->options)};
     storage_stats(datadir->storage, &upkeep->figures.storage);
+    upkeep->figures.old_stores = datadir_review_old_stores(datadir, (struct datadir_review){0});
     uv_mutex_init(&upkeep->mutex);
 }
 
@@ -57,6 +58,10 @@ static void run_job(uv_work_t *work)
         departure_note_member(datadir->options);
     }
     figures->free_bytes = ballast_free_bytes(datadir->options);
+    figures->old_stores = datadir_review_old_stores(
+        datadir, (struct datadir_review){.free_bytes = figures->free_bytes,
+                                         .digest = upkeep->input.replicas_digest,
+                                         .sees_damage = upkeep->input.sees_damage});
     if (figures->free_bytes != UINT64_MAX) {
         ballast_ensure(datadir->options, figures->free_bytes);
     }
@@ -66,6 +71,9 @@ static void run_job(uv_work_t *work)
     storage_stats(datadir->storage, &figures->storage);
     disk_check(upkeep->disk, &figures->storage);
     uv_mutex_unlock(&upkeep->mutex);
+    if (figures->old_stores.is_deleting) {
+        datadir_continue_deletion(datadir);
+    }
 }
 
 static void end_job(uv_work_t *work, int status)

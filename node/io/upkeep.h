@@ -5,6 +5,9 @@
  * therefore runs as one job in libuv's thread pool, and the event loop uses the figures of the last
  * job that has ended. While the device hangs, those figures simply grow old.
  *
+ * A store that was set aside is deleted a few files at a time, at the end of each job. Deleting a
+ * terabyte at once would leave the free space and the compactions unwatched for minutes.
+ *
  * At most one job runs at a time. From upkeep_init until upkeep_release, only this module uses the
  * compactor and the periodic functions of datadir.h. */
 #pragma once
@@ -17,6 +20,7 @@ struct upkeep_figures {
     uint64_t free_bytes; /* See ballast_free_bytes. */
     struct storage_stats storage;
     struct compaction_report compaction;
+    struct old_stores old_stores;
 };
 
 /* What RF.COMPACT has asked for since the last job began. */
@@ -30,6 +34,8 @@ struct upkeep_input {
     const uint64_t *shrinkage; /* See node_shrinkage. upkeep_start copies it. */
     uint8_t feature_level;     /* The adopted one. */
     bool is_member;            /* The node accepts traffic; see departure_note_member. */
+    uint64_t replicas_digest;  /* See node_replicas_digest. */
+    bool sees_damage;          /* See node_sees_damaged_replica. */
 };
 
 struct upkeep {

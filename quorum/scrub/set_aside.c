@@ -1,5 +1,6 @@
 #include "quorum/scrub/set_aside.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/backpressure.h"
@@ -135,6 +136,86 @@ static bool note_blocking(struct set_aside *aside)
     return any_is_short;
 }
 
+/* -- The proof. */
+
+static uint64_t digest_add(uint64_t digest, uint64_t number)
+{
+    uint8_t data[16];
+
+    be64_set(data, digest);
+    be64_set(data + 8, number);
+    return hash_xxh3((struct bytes){data, sizeof(data)});
+}
+
+/* Proofs are stored, so a change to this function makes all existing ones void. */
+static uint64_t digest_replicas(const struct env *env)
+{
+    uint64_t digest = 0;
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        const struct replica_list *list = &env->replicas[p];
+        if (list->self < 0) {
+            continue;
+        }
+        digest = digest_add(digest_add(digest, p), list->epoch);
+        for (unsigned i = 0; i < list->count; i++) {
+            const struct member *member = &env->members[list->members[i]];
+            if ((int)i != list->self) {
+                digest = digest_add(digest, list->members[i]);
+                digest = digest_add(digest_add(digest, member->admitted), member->store_epoch);
+            }
+        }
+    }
+    return digest;
+}
+
+uint64_t set_aside_proof(const struct set_aside *aside)
+{
+    ASSERT(aside->state == SET_ASIDE_DECIDED);
+    for (uint32_t p = 0; p < aside->env->options.partitions_count; p++) {
+        bool has_moved = holds(aside, (uint16_t)p) && aside->env->replicas[p].self < 0;
+        if (aside->partitions[p].is_accepted || has_moved) {
+            return 0;
+        }
+    }
+    return aside->digest;
+}
+
+uint64_t set_aside_current_digest(const struct set_aside *aside)
+{
+    const struct env *env = aside->env;
+    const struct vnodes *vnodes = &aside->layer->vnodes;
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        const struct replica_list *list = &env->replicas[p];
+        if (list->self < 0) {
+            continue;
+        }
+        for (unsigned i = 0; i < list->count; i++) {
+            if ((int)i != list->self &&
+                (!replica_is_ready(vnodes, (uint16_t)p, i) ||
+                 replica_is_lost(env, (uint16_t)p, i) || !vnodes->partitions[p].report_valid[i])) {
+                return 0;
+            }
+        }
+    }
+    return digest_replicas(env);
+}
+
+bool set_aside_sees_damage(const struct set_aside *aside)
+{
+    const struct vnode_layer *layer = aside->layer;
+
+    for (uint32_t p = 0; p < aside->env->options.partitions_count; p++) {
+        if (aside->env->replicas[p].self >= 0 &&
+            (layer->vnodes.partitions[p].peers_excluded != 0 ||
+             layer->health.partitions[p].peers_unreadable != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* -- Rounds. */
 
 static void wait_for_next_round(struct set_aside *aside)
@@ -225,6 +306,7 @@ static void begin_round(struct set_aside *aside, enum set_aside_state state)
     ASSERT(state == aside->state + 1);
     aside->state = state;
     aside->next = aside->awaited_count = 0;
+    aside->digest = digest_replicas(aside->env);
     if (aside->asked_ns == 0) {
         aside->asked_ns = aside->env->now.ns;
     }

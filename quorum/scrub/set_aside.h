@@ -19,7 +19,13 @@
  * The final round repeats the survey, and also excludes other nodes as the rebuild of one vnode
  * does (model/rebuild_lock_model.py). A node that must keep its store never reaches that round, and
  * so does not hold back one that may go. Version 2.1 grants the same requests, but does not read
- * its disk for them. Nothing is stored, so a restart decides again. */
+ * its disk for them. The decision is not stored, so a restart decides again.
+ *
+ * The store may later be deleted for its space, but only while the other replicas still have what
+ * they had in the final round. The *proof* is therefore a digest of the replicas of this node's
+ * partitions and of their store epochs, which is kept with the store (node/io/datadir.h). For
+ * example, n3 sets its store aside, and n1 then loses its disk. The store epoch of n1 rises, so
+ * the digest never equals the proof again, and the store stays. */
 #pragma once
 
 #include "quorum/env/pending.h"
@@ -47,6 +53,7 @@ struct set_aside {
     struct pending_request request;
     uint32_t next;          /* The partition that is asked about next. */
     uint32_t awaited_count; /* The responses in flight. */
+    uint64_t digest;        /* Of the replicas, when the round began. */
     bool *has_copy;         /* By slot: a replica meets condition 2. */
 };
 
@@ -67,3 +74,13 @@ bool set_aside_is_blocked_by(const struct set_aside *aside, uint16_t partition);
 /* On an operator's order, waive condition 2 for a partition that blocks the store. Return false,
  * and do nothing, for any other partition. */
 bool set_aside_accept_loss(struct set_aside *aside, uint16_t partition);
+/* Return the proof for the store, once io.discard_store is called. Return 0 if there is none,
+ * because an operator has waived condition 2, or the node has data of a partition that has moved.
+ */
+uint64_t set_aside_proof(const struct set_aside *aside);
+/* Return the present digest of the replicas, to compare with a proof. Return 0 if a replica could
+ * have lost data without this node's knowledge: it is down or removed, or has sent no report. */
+uint64_t set_aside_current_digest(const struct set_aside *aside);
+/* Return true if another replica of this node's partitions reports that its copy is being rebuilt
+ * or has an unreadable range. Neither need raise its store epoch. */
+bool set_aside_sees_damage(const struct set_aside *aside);

@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
@@ -169,6 +170,15 @@ static bool waits_for_unreadable(const struct transfer *transfer, struct bytes k
            placement_authoritative_set(transfer->all->env, transfer->partition)->w <= 2;
 }
 
+/* Beside a store that was set aside, a second copy of the data may not fit. The rebuild then leaves
+ * `disk-reserve` to the compactions that it causes, which would otherwise fill the disk. */
+static bool has_disk_space(const struct transfer *transfer)
+{
+    bool may_use_reserve = !transfer->all->has_old_store || transfer->data_loss.is_unsynced;
+
+    return disk_space_here(transfer->all->env, may_use_reserve);
+}
+
 static void on_refused(struct transfer *transfer, uint16_t sender, enum refuse_reason reason)
 {
     struct data_loss_state *loss = &transfer->data_loss;
@@ -248,6 +258,7 @@ const struct transfer_kind KIND_DATA_LOSS = {
     .rules = {.takes_over = true, .accepts_unreadable_ranges = true},
     .describe_sender = describe_sender,
     .waits_for_unreadable = waits_for_unreadable,
+    .has_disk_space = has_disk_space,
     .on_refused = on_refused,
     .on_unreadable = on_unreadable,
     .on_new_replicas = transfer_restart,
@@ -357,6 +368,11 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
     /* This ends the requests in flight. It comes last, because the end of one request starts the
      * next, which must already see the transfers. */
     rounds_on_discard(transfers->rounds, ROUND_ALL_PARTITIONS);
+}
+
+void data_loss_set_old_store(struct transfers *transfers, bool exists)
+{
+    transfers->has_old_store = exists;
 }
 
 bool data_loss_is_running(const struct transfers *transfers)

@@ -21,7 +21,7 @@
  * pass deletes each record that has a write which no source knows. The second pass fetches the
  * older versions that the deleted writes had outranked.
  *
- * The module owns `rebuild_epoch` of struct transfers. */
+ * The module owns `rebuild_epoch` and `has_old_store` of struct transfers. */
 #pragma once
 
 #include "base/bytes.h"
@@ -58,6 +58,9 @@ extern const struct transfer_kind KIND_DATA_LOSS;
 void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsynced);
 /* Restore the meta record QUORUM_REBUILD_EPOCH_RECORD. A malformed one is ignored. */
 void data_loss_recover(struct transfers *transfers, struct bytes value);
+/* Record whether a store that was set aside still uses disk space. While one does, a rebuild waits
+ * instead of using `disk-reserve`, unless only unsynced commits are lost. */
+void data_loss_set_old_store(struct transfers *transfers, bool exists);
 /* Return true if a vnode is being rebuilt after a data loss, and its transfer is not blocked (see
  * transfer_is_blocked). */
 bool data_loss_is_running(const struct transfers *transfers);

@@ -128,6 +128,7 @@ struct transfers {
 
     /* Receiving. */
     struct transfer **by_partition; /* Owned; NULL: the vnode has no transfer. */
+    bool has_old_store;             /* A store that was set aside still uses disk space. */
     uint32_t catching_up_count;     /* The vnodes that catch up or are rebuilt. */
     uint32_t moving_count;          /* The vnodes that join, drain or are deleted. */
     uint32_t blocked_count;         /* The transfers for which transfer_is_blocked is true. */

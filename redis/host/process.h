@@ -30,6 +30,13 @@ struct compaction_report {
     uint64_t freed_bytes;             /* By how much the store has shrunk, once it is done. */
 };
 
+/* The stores in the data directory that were set aside. */
+struct old_stores {
+    uint32_t count;
+    char first[48];   /* The name of the oldest one's directory, if there is one. */
+    bool is_deleting; /* One more is being deleted. */
+};
+
 /* Process statistics that the shell measures and the core reports in INFO and `status`. */
 struct shell_stats {
     uint64_t resident_bytes, cpu_user_us, cpu_system_us, disk_free_bytes;
@@ -45,4 +52,5 @@ struct shell_stats {
     struct duration_histogram steps;  /* The durations of the steps of the event loop. */
     struct storage_stats storage;
     struct compaction_report compaction;
+    struct old_stores old_stores;
 };

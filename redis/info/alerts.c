@@ -576,6 +576,13 @@ static void check_space(struct collector *to, const struct view_member *member, 
                          (ull)shell->disk_free_bytes >> 20,
                          (ull)to->clients->options->disk_reserve_bytes >> 20,
                          member->disk_space != DISK_SPACE_FULL ? "only deletes" : "nothing"));
+        if (shell->old_stores.count > 0) {
+            add(to, ALERT_DISK_FULL,
+                arena_printf(to->arena,
+                             "the damaged store %s/%s is kept, because it may hold the only copy "
+                             "of some writes: move it to another disk, or enlarge this one",
+                             to->clients->options->data_dir, shell->old_stores.first));
+        }
     } else if (member->disk_space != DISK_SPACE_OK) {
         add(to, ALERT_DISK_FULL,
             arena_printf(to->arena, "%s has less than disk-reserve free: free disk space on it",

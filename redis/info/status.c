@@ -265,6 +265,21 @@ static const char *verdict_of(struct clients *clients, const struct figures *fig
     return arena_printf(arena, "%s; %s, and every partition has a quorum", state, reach);
 }
 
+static void put_old_stores(struct clients *clients, struct buf *out)
+{
+    const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
+
+    if (shell == NULL || shell->old_stores.count == 0) {
+        return;
+    }
+    buf_printf(out, "set_aside:this node keeps the damaged store %s/%s", clients->options->data_dir,
+               shell->old_stores.first);
+    if (shell->old_stores.count > 1) {
+        buf_printf(out, " and %u more", shell->old_stores.count - 1);
+    }
+    buf_put_u8(out, '\n');
+}
+
 /* Append the readiness and the work in progress. */
 static void put_health(struct clients *clients, const struct figures *figures, struct buf *out)
 {
@@ -294,6 +309,7 @@ static void put_health(struct clients *clients, const struct figures *figures, s
         (void)status_put_upgrade(view, out);
         buf_put_u8(out, '\n');
     }
+    put_old_stores(clients, out);
     put_catching_up(clients, out);
     if (view->partitions_behind > 0 && figures->replicas.writes_missing > 0) {
         buf_printf(out, "behind:this node has yet to fetch %llu writes that it missed\n",

@@ -254,10 +254,12 @@ def damage_one(cluster, load, node, damage):
 def all_damage_is_detected_reported_and_repaired(cluster, load):
     for number, damage in enumerate(DAMAGES):
         node = cluster[number % len(cluster.nodes)]
+        kept = glob.glob(os.path.join(node.directory, "store.damaged-*"))
         epoch = damage_one(cluster, load, node, damage)
         check(epoch >= 1, f"store epoch of {node.name} after {damage.__name__}: {epoch}")
         left = glob.glob(os.path.join(node.directory, "store.damaged-*"))
-        check(len(left) <= 1, f"at most one damaged store is kept: {left}")
+        check(set(kept) <= set(left), f"the earlier damaged stores {kept} stay: {left}")
+        check(len(left) <= len(kept) + 1, f"at most one damaged store is added to {kept}: {left}")
     count("data_loss_cases", len(DAMAGES))
 
 

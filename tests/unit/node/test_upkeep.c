@@ -1,5 +1,6 @@
 /* tests/unit/node/test_upkeep.c - what a node does for compactions, backups and monitoring. */
 #include "base/time_units.h"
+#include "keyspace/maintenance.h"
 #include "node/wiring.h"
 #include "quorum/record/cursor.h"
 
@@ -82,18 +83,141 @@ TEST(a_compaction_erases_the_name_of_a_deleted_key_from_the_journal)
     cluster_release(&cluster);
 }
 
-TEST(a_store_that_reports_a_corrupt_file_is_set_aside)
+static void report_corrupt_file(unsigned index)
 {
     const struct shell_stats stats = {.disk_free_bytes = UINT64_MAX,
                                       .storage.has_corrupt_file = true};
 
+    cluster_deliver(&cluster, index, &(struct event){.type = EVENT_STATS, .stats = &stats});
+}
+
+TEST(a_store_that_reports_a_corrupt_file_is_set_aside)
+{
     start(3);
     call("SET k v");
-    cluster_deliver(&cluster, 1, &(struct event){.type = EVENT_STATS, .stats = &stats});
+    report_corrupt_file(1);
     cluster_run(&cluster, 20 * NS_PER_SECOND);
     ck_assert_ptr_null(cluster.hosts[1].core);
     ck_assert_str_eq(cluster.hosts[1].fatal, "the node must restart with an empty directory");
     ck_assert(cluster_serves(&cluster, 0) && cluster_serves(&cluster, 2));
+    cluster_release(&cluster);
+}
+
+static uint64_t proof;
+
+static bool note_proof(struct cluster *unused, unsigned index, struct effect *effect)
+{
+    (void)unused;
+    (void)index;
+    if (effect->type == EFFECT_DISK_CORRUPT) {
+        proof = effect->disk_corrupt.proof;
+    }
+    return true;
+}
+
+static void restart(unsigned index, bool loses_store)
+{
+    struct directory *directory = &cluster.hosts[index].directory;
+
+    cluster_kill(&cluster, index, false /* power */);
+    if (loses_store) {
+        struct directory old = cluster_take_directory(&cluster, index);
+        storage_close(old.storage);
+        directory->marker = old.marker;
+        directory->has_marker = old.has_marker;
+    }
+    cluster_start(&cluster, index);
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+}
+
+static uint64_t digest_of_n2(void)
+{
+    return node_replicas_digest(cluster.hosts[1].core);
+}
+
+/* Let n2 find a corrupt file, and run until it has set its store aside. */
+static void set_aside_n2(void)
+{
+    proof = UINT64_MAX;
+    cluster.hooks.effect = note_proof;
+    report_corrupt_file(1);
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+}
+
+static void start_with_proof(void)
+{
+    start(3);
+    call("SET k v");
+    set_aside_n2();
+    restart(1, true /* loses_store */);
+    ck_assert_uint_ne(proof, 0);
+    ck_assert_uint_eq(digest_of_n2(), proof);
+    ck_assert(!node_sees_damaged_replica(cluster.hosts[1].core));
+}
+
+TEST(a_proof_is_suspended_while_a_replica_is_down)
+{
+    start_with_proof();
+    cluster_kill(&cluster, 2, false /* power */);
+    cluster_run(&cluster, NS_PER_SECOND);
+    ck_assert_uint_eq(digest_of_n2(), 0);
+    restart(2, false /* loses_store */);
+    ck_assert_uint_eq(digest_of_n2(), proof);
+    cluster_release(&cluster);
+}
+
+TEST(a_proof_ends_when_a_replica_loses_data_unseen)
+{
+    start_with_proof();
+    cluster_kill(&cluster, 1, false /* power */);
+    restart(2, true /* loses_store */);
+    restart(1, false /* loses_store */);
+    ck_assert(cluster_serves(&cluster, 2));
+    ck_assert_uint_ne(digest_of_n2(), 0);
+    ck_assert_uint_ne(digest_of_n2(), proof);
+    cluster_release(&cluster);
+}
+
+TEST(a_proof_ends_when_a_replica_is_removed)
+{
+    start_with_proof();
+    cluster_kill(&cluster, 2, false /* power */);
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+    call("RF.REMOVE n3 FORCE");
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+    ck_assert_uint_ne(digest_of_n2(), proof);
+    cluster_release(&cluster);
+}
+
+TEST(the_corrupt_file_of_a_replica_is_remembered_after_its_restart)
+{
+    start_with_proof();
+    cluster.hosts[0].scan_ns = 60 * NS_PER_SECOND; /* This keeps n3 from setting its store aside. */
+    report_corrupt_file(2);
+    cluster_run(&cluster, 2 * NS_PER_SECOND);
+    ck_assert_uint_eq(digest_of_n2(), 0);
+    restart(2, false /* loses_store */);
+    ck_assert(node_sees_damaged_replica(cluster.hosts[1].core));
+    cluster_release(&cluster);
+}
+
+TEST(a_store_whose_loss_an_operator_accepts_has_no_proof)
+{
+    cluster_init(&cluster, 3);
+    cluster_set_members(&cluster, 3);
+    cluster.options->partitions = 1;
+    cluster.options->r = 3;
+    cluster.options->w = 1;
+    for (unsigned i = 0; i < 3; i++) {
+        cluster_start(&cluster, i);
+    }
+    cluster_run(&cluster, 3 * NS_PER_SECOND);
+    set_aside_n2();
+    ck_assert_uint_eq(proof, UINT64_MAX);
+    struct node *core = cluster.hosts[1].core;
+    ck_assert(keyspace_rebuild(core->env.keyspace, core->env.now, 0));
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+    ck_assert_uint_eq(proof, 0);
     cluster_release(&cluster);
 }
 
@@ -146,5 +270,9 @@ TEST(a_new_hold_displaces_the_one_that_is_least_likely_to_be_needed)
 UNIT_MAIN(a_delete_counts_as_space_that_a_compaction_can_free,
           a_compaction_erases_the_name_of_a_deleted_key_from_the_journal,
           a_store_that_reports_a_corrupt_file_is_set_aside,
+          a_proof_is_suspended_while_a_replica_is_down,
+          a_proof_ends_when_a_replica_loses_data_unseen, a_proof_ends_when_a_replica_is_removed,
+          the_corrupt_file_of_a_replica_is_remembered_after_its_restart,
+          a_store_whose_loss_an_operator_accepts_has_no_proof,
           the_metrics_have_the_round_trip_to_each_peer,
           a_new_hold_displaces_the_one_that_is_least_likely_to_be_needed)

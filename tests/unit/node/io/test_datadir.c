@@ -246,7 +246,82 @@ TEST(a_store_that_outgrows_its_filters_is_reopened_and_rewritten)
     outgrow_filters(true);
 }
 
-UNIT_MAIN(a_store_that_outgrows_its_filters_is_reopened_and_rewritten,
+enum { PROOF = 77 };
+
+/* Leave an open store, and one that was set aside with `proof`. */
+static void begin_with_old_store(uint64_t proof)
+{
+    begin("MANIFEST-000005\n");
+    datadir = (struct datadir){.log = &log_out, .options = &options};
+    ck_assert(datadir_set_aside(&datadir, "a test", proof));
+    open_and_close();
+}
+
+static struct old_stores review(uint64_t free_bytes, uint64_t digest)
+{
+    return datadir_review_old_stores(
+        &datadir, (struct datadir_review){.free_bytes = free_bytes, .digest = digest});
+}
+
+TEST(an_old_store_is_deleted_only_for_its_space_and_while_its_proof_holds)
+{
+    begin_with_old_store(PROOF);
+    ck_assert_uint_eq(review(UINT64_MAX, PROOF).count, 1);
+    ck_assert_uint_eq(review(0, 0).count, 1);
+    ck_assert_uint_eq(review(0, PROOF + 1).count, 1);
+    ck_assert(!review(0, 0).is_deleting);
+    struct old_stores stores = review(0, PROOF);
+    ck_assert(stores.count == 0 && stores.is_deleting);
+    while (review(0, 0).is_deleting) {
+        datadir_continue_deletion(&datadir);
+    }
+    end();
+}
+
+TEST(an_old_store_without_a_proof_outlasts_the_next_one)
+{
+    begin_with_old_store(0);
+    struct old_stores before = review(0, 0);
+    ck_assert(datadir_set_aside(&datadir, "a test", PROOF));
+    ck_assert_uint_eq(review(0, 0).count, 2);
+    struct old_stores after = review(0, PROOF);
+    ck_assert(after.count == 1 && after.is_deleting);
+    ck_assert_str_eq(after.first, before.first);
+    end();
+}
+
+TEST(damage_on_another_replica_voids_a_proof_for_good)
+{
+    const struct datadir_review damaged = {.digest = PROOF, .sees_damage = true};
+
+    begin_with_old_store(PROOF);
+    ck_assert_uint_eq(datadir_review_old_stores(&datadir, damaged).count, 1);
+    ck_assert_uint_eq(review(0, PROOF).count, 1);
+    end();
+}
+
+/* The node has crashed before the renaming, and the store cannot be opened at the next start. */
+TEST(a_start_removes_the_proof_of_a_store_that_is_still_in_place)
+{
+    char from[160], to[160];
+
+    begin_with_old_store(PROOF);
+    (void)snprintf(from, sizeof(from), "%s/%s/proof", directory, review(0, 0).first);
+    (void)snprintf(to, sizeof(to), "%s/store/proof", directory);
+    ck_assert_int_eq(rename(from, to), 0);
+    write_file("store/CURRENT", "MANIFEST-999999");
+    (void)snprintf(options.join, sizeof(options.join), "peer:1");
+    open_and_close();
+    struct old_stores stores = review(0, PROOF);
+    ck_assert(stores.count == 2 && !stores.is_deleting);
+    end();
+}
+
+UNIT_MAIN(an_old_store_is_deleted_only_for_its_space_and_while_its_proof_holds,
+          an_old_store_without_a_proof_outlasts_the_next_one,
+          damage_on_another_replica_voids_a_proof_for_good,
+          a_start_removes_the_proof_of_a_store_that_is_still_in_place,
+          a_store_that_outgrows_its_filters_is_reopened_and_rewritten,
           a_store_that_was_never_open_is_replaced,
           a_store_that_may_have_been_written_is_not_replaced,
           an_opened_store_no_longer_uses_the_first_manifest,
