@@ -234,7 +234,7 @@ def wait_for_compactions(cluster):
 
     def is_at_rest():
         free, now = cluster.disk.free_mb(), time.monotonic()
-        if free != steady[0]:
+        if abs(free - steady[0]) > 1:  # A node that is short of space also renews its WAL every second.
             steady[:] = [free, now]
         return now - steady[1] > 2
 
