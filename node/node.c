@@ -126,7 +126,7 @@ static void on_durable(struct node *node, uint64_t sequence)
     actor_gc_on_durable(&node->actor_gc, sequence);
     paxos_on_durable(&node->paxos, sequence);
     user_replication_on_durable(&node->user_replication, sequence);
-    last_backup_on_durable(&node->last_backup, sequence);
+    durable_waiters_on_durable(&node->durable_waiters, sequence);
     startup_on_durable(node, sequence);
     bootstrap_on_durable(&node->bootstrap, sequence);
     shutdown_on_durable(node, sequence);

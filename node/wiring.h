@@ -11,6 +11,7 @@
 #include "node/cluster/dry_run.h"
 #include "node/cluster/membership.h"
 #include "node/cluster/view_cache.h"
+#include "node/env/durable_waiters.h"
 #include "node/frames.h"
 #include "node/peer/barrier.h"
 #include "node/peer/server_query.h"
@@ -50,6 +51,7 @@ struct node {
     struct topology topology;
     struct user_replication user_replication;
     struct last_backup last_backup;
+    struct durable_waiters durable_waiters;
     struct split split;
     struct removed removed;
     struct rejoin rejoin;

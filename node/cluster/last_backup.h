@@ -9,7 +9,6 @@
  * stored a full snapshot or read its chain back, adds one. A later report therefore prevails. */
 #pragma once
 
-#include "base/callback.h"
 #include "node/env/env.h"
 
 /* The names of the meta records that hold the time and the damage count. */
@@ -21,13 +20,8 @@ struct last_backup {
     struct node_env *env;
     uint64_t wall_ms;
     uint64_t damage_count;
-    uint64_t
-        storing_sequence; /* The last commit that has changed either, or 0 once it is durable. */
-    struct last_backup_waiter *waiters; /* They wait for that commit. */
 };
 
-/* Free the waiters without calling them. */
-void last_backup_release(struct last_backup *backup);
 /* Take the time from its meta record. A damaged record counts as no backup. */
 void last_backup_load(struct last_backup *backup, struct bytes record);
 /* Learn of a backup whose snapshot was taken at `wall_ms`, in Unix ms. A time that is the latest is
@@ -38,11 +32,6 @@ void last_backup_load_damage(struct last_backup *backup, struct bytes record);
 /* Raise the damage count to at least `count`, unless the node is not serving. It is stored with the
  * next commit. */
 void last_backup_learn_damage(struct last_backup *backup, uint64_t count);
-/* Call `waiter` with a bool that is true once the time and the damage count are durable, which may
- * be at once. The caller limits the number of waiters. */
-void last_backup_wait(struct last_backup *backup, struct callback waiter);
-/* Call the waiters if the commits up to `sequence` are all that they wait for. */
-void last_backup_on_durable(struct last_backup *backup, uint64_t sequence);
 /* Return the damage count. */
 uint64_t last_backup_damage_count(const struct last_backup *backup);
 /* Return the time of the latest backup in Unix ms, or 0 if none is known. */

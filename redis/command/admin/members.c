@@ -9,6 +9,7 @@
 #include "redis/info/status.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
+#include "redis/session/operation.h"
 #include "ring/host.h"
 
 #include <string.h>
@@ -74,29 +75,44 @@ struct report {
     struct change_request request; /* CHANGE_NONE for RF.RECOVER. */
     bool accepts_loss;
     uint64_t number; /* Of the reports that were started before this one. */
+    struct buf text; /* The report, once it is ready. */
 };
 
-/* Give the planner one slice. Return false if it needs more, and otherwise write the reply. */
-static bool try_report(struct call *call, const struct report *report)
+static void release_report(struct call *call)
+{
+    struct report *report = call->state;
+
+    buf_release(&report->text);
+}
+
+/* Give the planner one slice. Return false if it needs more. Otherwise either the text of the
+ * report is set, or an error is written. */
+static bool try_report(struct call *call, struct report *report)
 {
     const struct clients_io *io = &call->clients->io;
-    struct buf text;
-
-    buf_init(&text, SIZE_MAX);
     const char *problem = report->request.kind == CHANGE_NONE
-                              ? io->recover(io->context, report->accepts_loss, &text)
-                              : io->plan(io->context, &report->request, &text);
-    bool is_ready = problem != NULL || text.size > 0;
-    if (is_ready) {
+                              ? io->recover(io->context, report->accepts_loss, &report->text)
+                              : io->plan(io->context, &report->request, &report->text);
+
+    if (problem != NULL) {
         struct reply reply = call_reply(call);
-        if (problem != NULL) {
-            reply_problem(call->clients, &reply, &report->request, problem);
-        } else {
-            reply_verbatim(&reply, buf_bytes(&text));
-        }
+        reply_problem(call->clients, &reply, &report->request, problem);
+        buf_clear(&report->text);
     }
-    buf_release(&text);
-    return is_ready;
+    return problem != NULL || report->text.size > 0;
+}
+
+/* Reply with the text of the report, if it has one. */
+static void finish_report(struct call *call, const void *answer)
+{
+    const struct report *report = call->state;
+
+    (void)answer; /* If too many requests are in flight to wait, a recovery has still happened. */
+    if (report->text.size > 0) {
+        struct reply reply = call_reply(call);
+        reply_verbatim(&reply, buf_bytes(&report->text));
+    }
+    call_finish(call);
 }
 
 /* The planner keeps only a few results. If many reports ran together, each result would be replaced
@@ -104,7 +120,7 @@ static bool try_report(struct call *call, const struct report *report)
 static void continue_report(struct call *call)
 {
     struct clients *clients = call->clients;
-    const struct report *report = call->state;
+    struct report *report = call->state;
     uint64_t ahead = report->number - clients->reports_ended;
     bool is_wanted = call->session != NULL || report->accepts_loss;
 
@@ -116,7 +132,12 @@ static void continue_report(struct call *call)
         return;
     }
     clients->reports_ended++;
-    call_finish(call);
+    if (report->accepts_loss && report->text.size > 0) {
+        operation_query(call, (struct cluster_query){.kind = CLUSTER_QUERY_DURABLE}, finish_report,
+                        &(bool){false});
+    } else {
+        finish_report(call, NULL);
+    }
 }
 
 static enum run start_report(struct invocation *in, struct report *report)
@@ -125,7 +146,9 @@ static enum run start_report(struct invocation *in, struct report *report)
         audit_omit(in->call);
     }
     report->number = in->clients->reports_started++;
-    memcpy(call_set_state(in->call, mem_alloc(sizeof(*report)), NULL), report, sizeof(*report));
+    buf_init(&report->text, SIZE_MAX);
+    memcpy(call_set_state(in->call, mem_alloc(sizeof(*report)), release_report), report,
+           sizeof(*report));
     continue_report(in->call);
     return RUN_STARTED;
 }

@@ -53,7 +53,7 @@ static void on_stored(struct call *call, const void *answer)
 
 static enum run reply_when_stored(struct invocation *in)
 {
-    operation_query(in->call, (struct cluster_query){.kind = CLUSTER_QUERY_LAST_BACKUP}, on_stored,
+    operation_query(in->call, (struct cluster_query){.kind = CLUSTER_QUERY_DURABLE}, on_stored,
                     &(bool){false});
     return RUN_STARTED;
 }

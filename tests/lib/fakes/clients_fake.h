@@ -654,7 +654,7 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
         ck_assert(clients_on_users(fake->clients, fake->now, pending->op.value));
         callback_run(&pending->waiter, &(bool){true});
         break;
-    case CLUSTER_QUERY_LAST_BACKUP:
+    case CLUSTER_QUERY_DURABLE:
         callback_run(&pending->waiter, &(bool){true});
         break;
     case CLUSTER_QUERY_SERVERS:
@@ -698,7 +698,7 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
     case CLUSTER_QUERY_CHANGES:
     case CLUSTER_QUERY_LOG:
     case CLUSTER_QUERY_FLUSHED:
-    case CLUSTER_QUERY_LAST_BACKUP:
+    case CLUSTER_QUERY_DURABLE:
         break;
     case CLUSTER_QUERY_SNAPSHOT:
         pending.op.value = query->snapshot.request->key;

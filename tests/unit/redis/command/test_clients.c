@@ -297,7 +297,7 @@ TEST(a_query_may_outlive_its_client_and_its_node)
         [CLUSTER_QUERY_SNAPSHOT] = "RF.SNAPSHOT CREATE\r\n",
         [CLUSTER_QUERY_SHARE_USERS] = "ACL SETUSER u\r\n",
         [CLUSTER_QUERY_SERVERS] = "RF.ACTIVITY\r\n",
-        [CLUSTER_QUERY_LAST_BACKUP] = "RF.SNAPSHOT DAMAGE 1\r\n",
+        [CLUSTER_QUERY_DURABLE] = "RF.SNAPSHOT DAMAGE 1\r\n",
     };
 
     for (unsigned i = 0; i < 3 * ARRAY_COUNT(COMMANDS); i++) {

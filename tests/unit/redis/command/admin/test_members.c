@@ -158,7 +158,12 @@ TEST(recover_requires_accepting_data_loss)
     expect(fake, "RF.RECOVER", "$12\r\nlost: n2 n3\n\r\n");
     expect(fake, "RF.RECOVER yes", "-ERR syntax error\r\n");
     ck_assert_uint_eq(fake->accepted, 0);
-    expect(fake, "RF.RECOVER i-accept-data-loss", "$12\r\nlost: n2 n3\n\r\n");
+    fake->later = true; /* The reply waits until the new configuration is durable. */
+    expect(fake, "RF.RECOVER i-accept-data-loss", "");
+    fake_answer_all(fake);
+    const char *reply = fake_read(fake, 1);
+    ck_assert_str_eq(reply, "$12\r\nlost: n2 n3\n\r\n");
+    fake->later = false;
     ck_assert_uint_eq(fake->accepted, 1);
     fake->change.problem = "no member is lost";
     expect(fake, "RF.RECOVER", "-ERR no member is lost\r\n");
