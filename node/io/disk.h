@@ -90,7 +90,7 @@ struct disk {
     struct duration_histogram fsyncs;
     struct disk_wait writes; /* The writes and all syncs. */
     uint64_t write_ns;       /* When the current or last write began. */
-    uint64_t sync_ns;        /* The same for a sync of the store or of the marker. */
+    uint64_t sync_ns;        /* When the current or last sync began. */
     bool is_syncing;         /* That sync has not finished. Its thread owns commit_marker_file. */
     bool wants_probe;        /* See disk_watch(). */
     bool is_stopping;

@@ -41,7 +41,7 @@
  * Suppose that n1 dies after step 3. n2 and n3 have locked k, and cannot know whether n1 has
  * replied to the client.
  *
- * 1. A timer on n2 finds that n1 is down, or that the attempt has stood still (voter.c). If n1
+ * 1. A timer on n2 finds that n1 is down, or that the attempt has stalled (voter.c). If n1
  *    still counts as live, n2 first asks whether it is working on the attempt (decision.c).
  * 2. Having no answer, n2 *recovers* the attempt (decision.c). It sends INQUIRE to the voters. Each
  *    one reports its vote and any proposal that it has accepted, and gives no further yes
