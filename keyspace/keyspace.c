@@ -235,6 +235,14 @@ void keyspace_on_scan(struct keyspace *keyspace, struct now now, uint64_t id, en
     env_leave(&keyspace->env);
 }
 
+void keyspace_on_drop(struct keyspace *keyspace, struct now now, enum quorum_dropped result)
+{
+    ASSERT(keyspace->env.depth == 0);
+    env_enter(&keyspace->env, now);
+    drops_on_result(&keyspace->vnode.drops, result);
+    env_leave(&keyspace->env);
+}
+
 void keyspace_put_meta(struct keyspace *keyspace, struct bytes name, const struct bytes *value)
 {
     ASSERT(name.size > 0);

@@ -57,6 +57,8 @@ void keyspace_on_read(struct keyspace *keyspace, struct now now, uint64_t id, en
 /* Handle the result of io.scan or io.scan_family. The entries are borrowed. */
 void keyspace_on_scan(struct keyspace *keyspace, struct now now, uint64_t id, enum err err,
                       const struct quorum_scanned *entries, size_t count, bool more);
+/* Handle the result of io.drop. */
+void keyspace_on_drop(struct keyspace *keyspace, struct now now, enum quorum_dropped result);
 /* Return true if anything was written since the last keyspace_close_batch. */
 bool keyspace_batch_is_open(const struct keyspace *keyspace);
 /* Have the open batch synced before it is reported durable, whatever the option `sync` says. */

@@ -341,6 +341,9 @@ static void dispatch(struct node *node, const struct event *event)
     case EVENT_DISK_SCAN:
         on_scan(node, &event->disk_scan);
         return;
+    case EVENT_DISK_DROP:
+        keyspace_on_drop(node->env.keyspace, now, (enum quorum_dropped)event->disk_drop.result);
+        return;
     case EVENT_DISK_BLOCKED:
         disk_space_on_blocked(&node->disk_space, event->disk_blocked.blocked);
         return;

@@ -13,6 +13,7 @@
 #include "base/time_units.h"
 #include "storage/rocks_blobs.h"
 #include "storage/rocks_db.h"
+#include "storage/rocks_drop.h"
 #include "storage/rocks_failure.h"
 #include "storage/rocks_filters.h"
 #include "storage/rocks_property.h"
@@ -29,7 +30,7 @@ struct rocks_counters {
     atomic_uint_least64_t gets, gets_missed_memory, puts, commits, syncs, scans;
     atomic_uint_least64_t deletes[STORAGE_FAMILIES_COUNT];
     atomic_uint_least64_t commit_bytes;
-    atomic_uint_least64_t failed_writes; /* Of rocks_configure_blobs. */
+    atomic_uint_least64_t failed_writes; /* Of drops and of rocks_configure_blobs. */
 };
 
 struct rocks {
@@ -46,6 +47,7 @@ struct rocks {
     struct rocks_counters counters;
     struct rocks_failures failures;
     struct rocks_zeros zeros;
+    struct rocks_drops drops;
     atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
     atomic_bool is_stopped_by_corruption;
 };
@@ -561,6 +563,38 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     return err;
 }
 
+static bool has_snapshot(const struct rocks *rocks)
+{
+    for (size_t i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
+        if (rocks->snapshots[i] != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum storage_dropped drop(struct storage *storage, const struct storage_drop *slots)
+{
+    struct rocks *rocks = rocks_of(storage);
+    enum storage_dropped result = STORAGE_DROP_FAILED;
+    char *status = NULL;
+
+    if (rocks_failure_is_fatal(&rocks->failures)) {
+        return result;
+    }
+    pthread_rwlock_rdlock(&rocks->db_lock);
+    if (!slots->only_checks) {
+        status = rocks_drops_delete(&rocks->drops, &rocks->db, slots, has_snapshot(rocks));
+    }
+    if (status == NULL) {
+        result = rocks_drops_state(&rocks->drops, &rocks->db, slots, has_snapshot(rocks));
+    } else if (on_rejected_write(rocks, "deletion of a range", status) == ERR_IO) {
+        count(&rocks->counters.failed_writes, 1);
+    }
+    pthread_rwlock_unlock(&rocks->db_lock);
+    return result;
+}
+
 /* RocksDB offers this property only as text. */
 static uint64_t level0_files(struct rocks *rocks)
 {
@@ -692,13 +726,9 @@ static void release_snapshots(struct storage *storage)
 bool rocks_needs_reopen(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
-    bool has_snapshot = false;
 
-    for (size_t i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
-        has_snapshot = has_snapshot || rocks->snapshots[i] != NULL;
-    }
     return rocks->db.filters == ROCKS_FILTERS_HELD &&
-           rocks_filters_exceed(&rocks->db, has_snapshot ? 2 : 1);
+           rocks_filters_exceed(&rocks->db, has_snapshot(rocks) ? 2 : 1);
 }
 
 static void reopen(struct storage *storage, enum rocks_filters filters)
@@ -758,6 +788,7 @@ static void rocks_close(struct storage *storage)
 
     release_snapshots(storage);
     pthread_rwlock_destroy(&rocks->db_lock);
+    rocks_drops_release(&rocks->drops);
     rocksdb_writebatch_destroy(rocks->batch);
     rocks_db_close(&rocks->db);
     rocksdb_readoptions_destroy(rocks->read_all);
@@ -775,6 +806,7 @@ static const struct storage_functions rocks_functions = {
     .commit = commit,
     .sync = sync,
     .scan = scan,
+    .drop = drop,
     .stats = stats,
     .failure = failure,
     .close = rocks_close,
@@ -805,6 +837,7 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     rocks->storage.functions = &rocks_functions;
     rocks->db = db;
     init_lock(&rocks->db_lock);
+    rocks_drops_init(&rocks->drops);
     rocks->read_all = rocksdb_readoptions_create();
     rocks->read_filling = rocksdb_readoptions_create();
     rocks->read_memory = rocksdb_readoptions_create();
@@ -922,4 +955,10 @@ const struct rocks_db *rocks_db_of(struct storage *storage)
 {
     ASSERT(storage->functions == &rocks_functions);
     return &rocks_of(storage)->db;
+}
+
+struct rocks_drops *rocks_drops_of(struct storage *storage)
+{
+    ASSERT(storage->functions == &rocks_functions);
+    return &rocks_of(storage)->drops;
 }

@@ -113,3 +113,5 @@ uint64_t rocks_count_deletes(struct storage *storage, enum storage_family family
 MUST_CHECK enum err rocks_configure_blobs(struct storage *storage, uint64_t moved_count);
 /* Return the database behind a store (rocks_db.h). Only the modules of storage/ use it. */
 const struct rocks_db *rocks_db_of(struct storage *storage);
+/* Return the dropped ranges of a store (rocks_drop.h). Only the modules of storage/ use them. */
+struct rocks_drops *rocks_drops_of(struct storage *storage);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "storage/rocks_db.h"
+#include "storage/rocks_drop.h"
 #include "storage/rocks_property.h"
 
 enum {
@@ -369,6 +370,79 @@ enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *
         }
     }
     return compact_range(db, step);
+}
+
+bool rocks_has_due_drop(struct storage *storage, bool has_space)
+{
+    struct rocks_dropped range;
+
+    rocks_drops_set_space(rocks_drops_of(storage), has_space);
+    return rocks_drops_next(rocks_drops_of(storage), rocks_db_of(storage), &range);
+}
+
+void rocks_plan_after_drops(struct storage *storage, struct rocks_plan *plan)
+{
+    plan_init(plan);
+    plan->gc.files = ROCKS_BLOB_FILES_ALL;
+    plan->gc.garbage_bytes_max = rocks_count_bytes(storage, STORAGE_DATA) / GARBAGE_SHRUNK_DIVISOR;
+}
+
+/* RocksDB compacts a range only down to the lowest level that has a key in it, but removes a range
+ * deletion only in the last level. Extend `step` to a key of that level, if there is one. Return
+ * that key, which the caller frees. */
+static char *reach_last_level(const struct rocks_db *db, struct rocks_step *step)
+{
+    rocksdb_column_family_metadata_t *all =
+        rocksdb_get_column_family_metadata_cf(db->handle, db->families[step->family]);
+    rocksdb_level_metadata_t *level = rocksdb_column_family_metadata_get_level_metadata(
+        all, rocksdb_column_family_metadata_get_level_count(all) - 1);
+    struct bytes key = {NULL, 0};
+    char *copy = NULL;
+
+    for (size_t i = 0;
+         i < rocksdb_level_metadata_get_file_count(level) && bytes_compare(key, step->first) <= 0;
+         i++) {
+        rocksdb_sst_file_metadata_t *file = rocksdb_level_metadata_get_sst_file_metadata(level, i);
+        rocksdb_free(copy);
+        copy = rocksdb_sst_file_metadata_get_largestkey(file, &key.size);
+        key.data = (const uint8_t *)copy;
+        rocksdb_sst_file_metadata_destroy(file);
+    }
+    if (copy != NULL && bytes_compare(key, step->first) < 0) {
+        step->first = key;
+    } else if (copy != NULL && bytes_compare(key, step->last) > 0) {
+        step->last = key;
+    }
+    rocksdb_level_metadata_destroy(level);
+    rocksdb_column_family_metadata_destroy(all);
+    return copy;
+}
+
+enum err rocks_compaction_run_drop(struct storage *storage)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+    struct rocks_dropped range;
+    uint8_t first[2], end[2];
+
+    if (!rocks_drops_next(rocks_drops_of(storage), db, &range)) {
+        return ERR_NOT_FOUND;
+    }
+    be16_set(first, range.first);
+    be16_set(end, range.end);
+    struct rocks_step step = {.family = STORAGE_DATA, .first = {first, 2}, .last = {end, 2}};
+    struct rocks_step wide = step;
+    char *key = reach_last_level(db, &wide);
+    enum err err = compact_range(db, &wide);
+    rocksdb_free(key);
+    /* A file that overlaps no other was only moved down. Usually this finds nothing to do. */
+    step.rewrites_all = true;
+    if (err == OK) {
+        err = compact_range(db, &step);
+    }
+    if (err == OK) {
+        rocks_drops_on_compacted(rocks_drops_of(storage), range);
+    }
+    return err;
 }
 
 enum err rocks_compaction_end_sweep(struct storage *storage)

@@ -1,7 +1,7 @@
 /* storage/rocks_compaction.h - plans and runs the compactions that remove deleted data.
  *
  * RocksDB compacts in response to writes, which suffices while the data grows or keeps its size.
- * Three more rules cover deleted data:
+ * Four more rules cover deleted data:
  *
  *   Age.        A periodic pass visits every key range: see rocks_pass.h.
  *   Shrinkage.  A key range is compacted once the bytes deleted from it are a fixed fraction of its
@@ -10,6 +10,7 @@
  *               files they are spread over.
  *   Garbage.    Blob files (rocks_blobs.h) are collected once their garbage is a third of the data
  *               family, or exceeds the spare disk space.
+ *   Drop.       A range that was dropped (rocks_drop.h) is compacted as soon as possible.
  *
  * A plan is a list of key ranges of at most about 32 write buffers each. RocksDB compacts a range a
  * few files at a time, so the store needs no space for a second copy.
@@ -75,6 +76,11 @@ void rocks_plan_shrunk(struct storage *storage, struct rocks_planner *planner,
  * without causing a shortage. Call this periodically while no plan runs. No file is read. */
 bool rocks_plan_garbage(struct storage *storage, struct rocks_planner *planner,
                         uint64_t spare_bytes, struct rocks_plan *plan);
+/* Record whether the disk `has_space` for compactions. Return true if a dropped range can be
+ * compacted now. Call this periodically. No file is read. */
+bool rocks_has_due_drop(struct storage *storage, bool has_space);
+/* Initialize `plan` without steps, and with the garbage collection that follows such ranges. */
+void rocks_plan_after_drops(struct storage *storage, struct rocks_plan *plan);
 /* Update `gc`, and initialize `plan` with the next sweep, or with no steps if `gc` has ended.
  * Its bytes estimate the blob files to empty. It moves at most half of `spare_bytes` and half
  * of the family, or else 12 write buffers. Any thread may call this. Return OK, or ERR_IO and no
@@ -87,6 +93,9 @@ void rocks_plan_release(struct rocks_plan *plan);
 /* Compact one range down to the last level, and wait. Any thread may call this. Return OK, also if
  * the step was aborted, or ERR_IO, usually for lack of disk space. */
 MUST_CHECK enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *step);
+/* Compact the oldest dropped range, and wait. Return ERR_NOT_FOUND if none can be compacted now.
+ * The other results are those of rocks_compaction_run. */
+MUST_CHECK enum err rocks_compaction_run_drop(struct storage *storage);
 /* From the first step of a sweep on, RocksDB's own compactions move values too. Call this after
  * the last step that was run, to stop that. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_compaction_end_sweep(struct storage *storage);

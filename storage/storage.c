@@ -62,6 +62,13 @@ enum err storage_scan(struct storage *storage, const struct storage_range *range
     return storage->functions->scan(storage, range, arena, entries, entries_count, more);
 }
 
+enum storage_dropped storage_drop(struct storage *storage, const struct storage_drop *drop)
+{
+    ASSERT(drop->first_slot < drop->end_slot);
+    ASSERT(drop->end_slot <= STORAGE_PAYLOAD_BIT << 8);
+    return storage->functions->drop(storage, drop);
+}
+
 bool storage_skips_after(const struct storage_range *range, struct bytes key,
                          uint8_t next[STORAGE_SKIP_SIZE])
 {

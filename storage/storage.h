@@ -3,8 +3,8 @@
  *
  * storage/rocks.h implements the interface on RocksDB, and tests/lib/fakes/memory.h in memory.
  *
- * Threads: one thread at a time calls put, delete and commit. Any thread may call get, scan and
- * sync. Every call may wait for the disk, except a get from STORAGE_TIER_MEMORY.
+ * Threads: one thread at a time calls put, delete and commit. Any thread may call get, scan, drop
+ * and sync. Every call may wait for the disk, except a get from STORAGE_TIER_MEMORY.
  *
  * Durability: a commit is atomic, and visible to every get and scan that starts after it returns.
  * It is durable once a sync that started after it returns OK. A killed process loses no commit. A
@@ -78,6 +78,20 @@ struct storage_range {
 
 enum { STORAGE_SKIP_SIZE = 3 };
 
+/* The records and separate payloads of STORAGE_DATA in a range of slots. */
+struct storage_drop {
+    uint32_t first_slot, end_slot; /* The end is exclusive. */
+    bool only_checks; /* An earlier call has deleted them, and this one asks for its progress. */
+};
+
+/* The results of storage_drop. */
+enum storage_dropped {
+    STORAGE_DROP_FAILED,     /* Some records may remain, and the drop must be repeated. */
+    STORAGE_DROP_COMPACTING, /* The records are deleted, and their space is being freed. */
+    STORAGE_DROP_POSTPONED,  /* The latter waits for a snapshot, for disk space or for a repair. */
+    STORAGE_DROP_CLEAR,      /* No memtable or file has a key or a deletion in the range. */
+};
+
 /* Counters since the store was opened, and current gauges. */
 struct storage_stats {
     uint64_t gets, gets_missed_memory, puts, deletes, commits, syncs, scans;
@@ -115,6 +129,7 @@ struct storage_functions {
     enum err (*sync)(struct storage *);
     enum err (*scan)(struct storage *, const struct storage_range *, struct arena *,
                      struct storage_entry **entries, size_t *entries_count, bool *more);
+    enum storage_dropped (*drop)(struct storage *, const struct storage_drop *);
     void (*stats)(struct storage *, struct storage_stats *);
     const char *(*failure)(struct storage *);
     void (*close)(struct storage *);
@@ -154,6 +169,15 @@ MUST_CHECK enum err storage_sync(struct storage *storage);
 MUST_CHECK enum err storage_scan(struct storage *storage, const struct storage_range *range,
                                  struct arena *arena, struct storage_entry **entries,
                                  size_t *entries_count, bool *more);
+/* Delete the committed records of a range of slots, at a cost that hardly depends on their number.
+ * Earlier snapshots keep them. Nothing may write to the range during the call.
+ *
+ * The deletion is durable like a commit, but it is not atomic. During the call, and after a failure
+ * or crash, reads can find any of the records, or older versions of them. A power failure can keep
+ * a part of the deletion and lose earlier commits that were not synced. After an I/O error, all
+ * later commits and syncs fail. */
+MUST_CHECK enum storage_dropped storage_drop(struct storage *storage,
+                                             const struct storage_drop *drop);
 /* For implementations: return true if a scan of `range` skips the keys that follow `key`, and set
  * `next` to the key at which it continues. */
 bool storage_skips_after(const struct storage_range *range, struct bytes key,

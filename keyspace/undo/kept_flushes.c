@@ -681,6 +681,11 @@ static void on_versions(struct kept_flushes *kept, struct bytes key, const struc
     }
 }
 
+static bool keeps_flush(const struct kept_flushes *kept, uint16_t partition)
+{
+    return !list_empty(&kept->partitions[partition].flushes);
+}
+
 static bool is_copying(const struct kept_flushes *kept, uint16_t partition)
 {
     LIST_FOR (link, &kept->partitions[partition].flushes) {
@@ -1005,6 +1010,7 @@ static struct undo_hooks hooks_of(struct kept_flushes *kept)
         .on_lost = on_lost,
         .on_commit = on_commit,
         .on_swept = on_swept,
+        .keeps_flush = keeps_flush,
         .is_copying = is_copying,
         .has_foreign_pages = has_foreign_pages,
         .is_running = is_undo_running,

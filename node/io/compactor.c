@@ -57,12 +57,28 @@ static bool can_continue(const struct worker *worker)
     return worker->err == OK && !worker->is_stopped;
 }
 
+static void run_drops(struct worker *worker)
+{
+    enum err err = OK;
+
+    while (err == OK && can_continue(worker)) {
+        worker->is_stopped = wait_for_stop(worker->compactor, 0);
+        if (!worker->is_stopped) {
+            err = rocks_compaction_run_drop(worker->compactor->storage);
+        }
+    }
+    if (err == ERR_IO) {
+        worker->err = err;
+    }
+}
+
 static void run_step(struct worker *worker, const struct rocks_step *step)
 {
     struct compactor *compactor = worker->compactor;
 
     worker->is_stopped = wait_for_stop(compactor, worker->pause_ns);
-    if (!worker->is_stopped) {
+    run_drops(worker);
+    if (can_continue(worker)) {
         uint64_t began_ns = uv_hrtime();
         worker->err = rocks_compaction_run(compactor->storage, step);
         atomic_fetch_add(&compactor->done_bytes, step->bytes);
@@ -100,6 +116,9 @@ static void run(void *context)
     uint64_t before = stored_bytes(compactor->storage);
     struct worker worker = {.compactor = compactor, .err = rocks_flush(compactor->storage)};
 
+    if (compactor->reason == COMPACTOR_DROP) {
+        run_drops(&worker);
+    }
     for (size_t i = 0; i < compactor->count && can_continue(&worker); i++) {
         run_step(&worker, &compactor->steps[i]);
         atomic_fetch_add(&compactor->done_count, can_continue(&worker));
@@ -266,6 +285,7 @@ void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_s
                     uint64_t spare_bytes)
 {
     bool was_flushing = compactor->is_running && compactor->reason == COMPACTOR_REOPENING;
+    bool has_due_drop = rocks_has_due_drop(compactor->storage, has_space);
 
     atomic_store(&compactor->spare_bytes, spare_bytes);
     if (compactor->is_running) {
@@ -279,6 +299,11 @@ void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_s
     }
     if (compactor->is_requested) {
         start_requested(compactor, has_space);
+        return;
+    }
+    if (has_due_drop) {
+        rocks_plan_after_drops(compactor->storage, &compactor->plan);
+        start_plan(compactor, COMPACTOR_DROP);
         return;
     }
     /* Only idle ticks count, so that neither kind of plan can keep the other from starting. */

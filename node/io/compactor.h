@@ -4,7 +4,8 @@
  * periodically and for RF.COMPACT, and runs one plan at a time. Every plan begins with a flush,
  * which removes deleted data from the write-ahead log. A plan that no operator has asked for pauses
  * after each step for as long as the step took, unless it is for garbage and so must keep up with
- * the writes.
+ * the writes. Dropped ranges are compacted before each step of any plan, because a vnode waits for
+ * them.
  *
  * A store that has outgrown its filters (storage/rocks_filters.h) is reopened here, between two
  * plans, and then rewritten. These functions may wait for the disk, and one thread at a time calls
@@ -18,11 +19,12 @@
 #include <stdatomic.h>
 #include <uv.h> /* Last: it defines MIN and MAX unless base/ already has. */
 
-/* Why a plan runs. The first three are the rules of storage/rocks_compaction.h. */
+/* Why a plan runs. The first four are the rules of storage/rocks_compaction.h. */
 enum compactor_reason {
     COMPACTOR_AGE,
     COMPACTOR_SHRINKAGE,
     COMPACTOR_GARBAGE,
+    COMPACTOR_DROP,
     COMPACTOR_REQUEST,   /* RF.COMPACT. */
     COMPACTOR_REOPENING, /* The thread only flushes, and has no plan. */
     COMPACTOR_FILTERS,   /* The rewrite after a reopening. */

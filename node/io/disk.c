@@ -46,7 +46,9 @@ struct disk_task {
     uint64_t *read_ids;
     size_t reads_count, reads_max;
     uint64_t took_ns, ended_ns; /* Of a worker's reads. */
-    bool is_scan;
+    bool is_scan;               /* Or a drop. Both can take long on a healthy disk. */
+    struct storage_drop drop;
+    enum storage_dropped dropped;
     struct storage_range range;
     struct commit_position position; /* A scan begins once this is written. */
     struct arena arena;
@@ -679,6 +681,33 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
     const struct commit_position written = disk->queue.written;
     unlock_and_wake(disk);
     start_scans(disk, written);
+}
+
+static void drop_work(uv_work_t *work)
+{
+    struct disk_task *task = work->data;
+
+    task->dropped = storage_drop(task->disk->storage, &task->drop);
+}
+
+static void drop_done(uv_work_t *work, int status)
+{
+    struct disk_task *task = work->data;
+    struct event event = {.type = EVENT_DISK_DROP, .disk_drop = {task->dropped}};
+
+    ASSERT(status == 0);
+    task_finished(task);
+    loop_event(task->disk->loop, &event);
+    task_free(task);
+}
+
+void disk_drop(struct disk *disk, const struct storage_drop *drop)
+{
+    struct disk_task *task = task_new(disk, READ_ARENA_SIZE);
+
+    task->is_scan = true;
+    task->drop = *drop;
+    task_start(task, drop_work, drop_done);
 }
 
 struct duration_histogram disk_fsyncs(struct disk *disk)

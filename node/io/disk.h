@@ -118,6 +118,8 @@ void disk_start_reads(struct disk *disk);
 /* Scan a range once all earlier changes, including the open batch, are written. EVENT_DISK_SCAN
  * follows. */
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range);
+/* Delete a range of slots in a worker. EVENT_DISK_DROP follows. */
+void disk_drop(struct disk *disk, const struct storage_drop *drop);
 /* Take or release a snapshot, in its place among the commits. */
 void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect);
 /* Return the memory of the commits that are not written yet. They will need as much disk space. */
@@ -141,7 +143,7 @@ void disk_check(struct disk *disk, const struct storage_stats *stats);
  * lately, a thread therefore writes and syncs the commit marker again. If the reads have been slow,
  * a worker reads a block. */
 uint64_t disk_watch(struct disk *disk);
-/* Return whether no read or scan is in flight. */
+/* Return whether no read, scan or drop is in flight. */
 bool disk_is_idle(const struct disk *disk);
 /* Call disk_detach() and close the libuv handles. */
 void disk_close(struct disk *disk);

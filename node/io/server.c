@@ -140,6 +140,9 @@ static void execute_disk(struct server *server, const struct effect *effect)
     case EFFECT_DISK_DELETE:
         disk_delete(&server->disk, effect->disk_delete.family, effect->disk_delete.key);
         break;
+    case EFFECT_DISK_DROP:
+        disk_drop(&server->disk, &effect->disk_drop);
+        break;
     case EFFECT_DISK_COMMIT:
         disk_commit(&server->disk, &effect->disk_commit);
         break;
@@ -227,6 +230,7 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_DISK_SCAN:
     case EFFECT_DISK_PUT:
     case EFFECT_DISK_DELETE:
+    case EFFECT_DISK_DROP:
     case EFFECT_DISK_COMMIT:
     case EFFECT_DISK_SNAPSHOT:
     case EFFECT_DISK_COMPACT:
@@ -286,6 +290,7 @@ static const char *work_of_event(enum event_type type)
         return "HTTP requests";
     case EVENT_DISK_READ:
     case EVENT_DISK_SCAN:
+    case EVENT_DISK_DROP:
         return "data from the store";
     case EVENT_DURABLE:
         return "requests that waited for a sync";

@@ -50,6 +50,14 @@ struct quorum_scanned {
     struct bytes key, value;
 };
 
+/* The results of io.drop. The values equal those of enum storage_dropped. */
+enum quorum_dropped {
+    QUORUM_DROP_FAILED,
+    QUORUM_DROP_COMPACTING,
+    QUORUM_DROP_POSTPONED,
+    QUORUM_DROP_CLEAR,
+};
+
 /* What background work removes. */
 enum purge_kind { PURGE_EXPIRED_KEY, PURGE_EXPIRED_FIELDS, PURGE_EVICTED_KEY };
 
@@ -92,6 +100,9 @@ struct quorum_io {
                         uint32_t entries_max, uint32_t bytes_max);
     /* Write a record in the open batch, or delete it if `value` is NULL. */
     void (*put)(void *context, int family, struct bytes key, const struct bytes *value);
+    /* Delete the records of a range of slots, outside any batch, or only ask how far that has come
+     * (storage_drop). keyspace_on_drop delivers the result, which must precede the next call. */
+    void (*drop)(void *context, uint32_t first_slot, uint32_t end_slot, bool only_checks);
     /* Return the feature level that the cluster has adopted. If NULL, the level is 0. */
     uint8_t (*feature_level)(void *context);
     /* Log a line. */

@@ -219,12 +219,7 @@ static void end_pass(struct flush_sweep *flush)
     if (sweep_schedule_finish(flush->sweep->schedule, flush->partition)) {
         store_invalidate_cache(flush->sweep->store, flush->partition,
                                flush->databases & ((1U << QUORUM_DATABASES) - 1));
-        /* A cleanup deletes the range tombstones first, so the pass has skipped their keys. Those
-         * still need entries for the undo, until the cleanup ends. */
-        if (!vnode_is_in_cleanup(flush->sweep->vnodes, flush->partition) ||
-            MUTANT(undo_ends_at_cleanup)) {
-            undo_on_swept(&flush->sweep->store->undo, flush->partition);
-        }
+        undo_on_swept(&flush->sweep->store->undo, flush->partition);
         summary_on_swept(flush->sweep->summary, flush->partition);
     }
 }

@@ -474,6 +474,12 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
         return;
     }
     disk_scan->scan_id = 0;
+    if (store_is_hidden(disk_scan->store, disk_scan->partition)) { /* It is being dropped. */
+        recount_end(&disk_scan->recount);
+        disk_scan->reading = false;
+        disk_scan_request(disk_scan, disk_scan->partition);
+        return;
+    }
     err = range_scan_omit_malformed(env, err, &entries, &count, more);
     bool has_unreadable_range = err == ERR_CORRUPT && disk_scan->health->file_corrupt;
     struct bytes unreadable_end = {NULL, 0};
@@ -610,7 +616,8 @@ static void read_begin(struct disk_scan *disk_scan, uint16_t partition, bool is_
 
 static bool may_read(const struct disk_scan *disk_scan, uint32_t partition)
 {
-    return replica_index(disk_scan->env, (uint16_t)partition, disk_scan->env->options.self) >= 0;
+    return replica_index(disk_scan->env, (uint16_t)partition, disk_scan->env->options.self) >= 0 &&
+           !store_is_hidden(disk_scan->store, (uint16_t)partition);
 }
 
 /* Start to read the next partition. Return false if none is due. */

@@ -1,14 +1,11 @@
 #include "quorum/transfer/cleanup.h"
 
 #include "quorum/env/env.h"
-#include "quorum/transfer/deleter.h"
 #include "quorum/transfer/finish.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
-
-/* The cleanups that may scan at once. More would occupy the threads that read for clients. */
-enum { CLEANUPS_MAX = 2 };
 
 void cleanup_begin(struct transfers *transfers, uint16_t partition)
 {
@@ -21,11 +18,20 @@ void cleanup_begin(struct transfers *transfers, uint16_t partition)
     transfer_begin(transfers, partition, &KIND_CLEANUP);
 }
 
-static void on_deleted(void *context, uint16_t partition)
+static void step(struct transfer *transfer, struct transfers_in_flight *in_flight)
 {
-    struct transfers *transfers = context;
+    struct transfers *transfers = transfer->all;
+    uint16_t partition = transfer->partition;
 
-    transfer_end(transfers->by_partition[partition]);
+    (void)in_flight;
+    if (!transfer->has_begun_drop) {
+        transfer->has_begun_drop = true;
+        drop_begin(&transfers->layer->drops, partition);
+    }
+    if (drop_is_running(&transfers->layer->drops, partition)) {
+        return;
+    }
+    transfer_end(transfer);
     if (transfers->env->replicas[partition].self >= 0) {
         /* The node has become a replica again. The other replicas leave it out of their quorums
          * until its next report, so that report is sent early. */
@@ -33,44 +39,10 @@ static void on_deleted(void *context, uint16_t partition)
     }
 }
 
-static void init(struct transfer *transfer)
-{
-    struct transfers *transfers = transfer->all;
-
-    transfer->deleter = deleter_new(&(struct deleter_options){
-        .layer = transfers->layer,
-        .schedule = &transfers->schedule,
-        .throttle = &transfers->deletes,
-        .partition = transfer->partition,
-        .on_done = on_deleted,
-        .context = transfers,
-    });
-}
-
-static void release(struct transfer *transfer)
-{
-    deleter_free(transfer->deleter);
-}
-
-static void step(struct transfer *transfer, struct transfers_in_flight *in_flight)
-{
-    if (in_flight->cleanups < CLEANUPS_MAX && deleter_step(transfer->deleter)) {
-        in_flight->cleanups++;
-    }
-}
-
-static void count_in_flight(const struct transfer *transfer, struct transfers_in_flight *in_flight)
-{
-    in_flight->cleanups += deleter_is_scanning(transfer->deleter);
-}
-
 const struct transfer_kind KIND_CLEANUP = {
     .reason = TRANSFER_DROPPING,
     .effects = {.counts_toward_quorum = false, .is_untrusted = true, .refuses_requests = true},
     .is_handoff = true,
     .size = TRANSFER_SIZE_NONE,
-    .init = init,
-    .release = release,
     .step = step,
-    .count_in_flight = count_in_flight,
 };

@@ -5,10 +5,10 @@
  * and runs in the background.
  *
  * If the keys were deleted first, a crash could leave a dot set that lists writes whose keys are
- * gone. The dot set and the dot log are therefore discarded first, in one batch, and deleter.h then
- * deletes the keys. Only the counter of this node's own dots is kept, because the node may become a
- * replica again and must not issue a dot twice. The vnode refuses all requests until the cleanup
- * ends, even if it has become a replica again, because a new write would be deleted too. */
+ * gone. The dot set and the dot log are therefore discarded first, in one batch, and vnode/drop.h
+ * then deletes the keys. Only the counter of this node's own dots is kept, because the node may
+ * become a replica again and must not issue a dot twice. The vnode refuses all requests until the
+ * cleanup ends, even if it has become a replica again, because a new write would be deleted too. */
 #pragma once
 
 #include "base/base.h"

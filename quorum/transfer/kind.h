@@ -25,7 +25,6 @@ struct transfer;
 struct transfers_in_flight {
     unsigned copies;      /* They wait for a chunk, or merge one. */
     unsigned comparisons; /* They wait for the digests of a sender. */
-    unsigned cleanups;    /* They read the keys that they will delete. */
 };
 
 /* How much a transfer is expected to copy, for the estimate of the remaining time. */

@@ -34,7 +34,7 @@
  *                 ends. The cluster then starts the next epoch, in which n1 is a leaving member.
  * 10. handoff.c   n1 may hold a write that reached nobody else. n2, n3 and n4 therefore each drain
  *                 it: they run steps 2 to 7 with n1 as the only source, and confirm that to n1.
- * 11. cleanup.c   When all three have confirmed, n1 deletes its copy (deleter.c).
+ * 11. cleanup.c   When all three have confirmed, n1 deletes its copy (vnode/drop.h).
  *
  * Steps 2 to 9 are the same for the catch-ups and the rebuilds, with other rows. Of the remaining
  * files, cursor.c computes positions among the keys, schedule.c times the steps, estimate.c
@@ -68,7 +68,6 @@
 
 struct group_commit;
 struct rounds;
-struct deleter;
 struct env;
 struct fence;
 struct health;
@@ -102,7 +101,7 @@ struct transfer {
     struct data_loss_state data_loss;
     struct push_phase push;
     struct rebuild_state rebuild;
-    struct deleter *deleter; /* Of a cleanup. Owned. */
+    bool has_begun_drop; /* Of a cleanup, since the start. */
 };
 
 /* All partition transfers of this node, in both directions. */
@@ -140,7 +139,7 @@ struct transfers {
     /* Sending. */
     struct transfer_sender sender;
 
-    struct throttle_stream comparisons, receives, deletes;
+    struct throttle_stream comparisons, receives;
     struct timer timer; /* For the sender and `schedule`. */
 };
 

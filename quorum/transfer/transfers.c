@@ -181,6 +181,14 @@ static void on_replica_reset(void *context, uint16_t partition, unsigned replica
     }
 }
 
+static void on_dropped(void *context, uint64_t token, const void *result)
+{
+    struct transfers *transfers = context;
+
+    (void)token, (void)result;
+    transfer_schedule_by(&transfers->schedule, 0);
+}
+
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
                     struct store_epochs *epochs, struct voter_hooks votes)
 {
@@ -208,6 +216,7 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
     transfers->timer =
         (struct timer){.fire = on_timer, .context = transfers, .rank = TIMER_RANK_TRANSFERS};
     transfer_schedule_init(&transfers->schedule, transfers->env, &transfers->timer);
+    drops_watch(&layer->drops, (struct callback){.on_result = on_dropped, .context = transfers});
     vnodes_observe(transfers->vnodes,
                    (struct vnode_observer){.context = transfers,
                                            .on_change = on_change,

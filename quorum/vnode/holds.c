@@ -101,6 +101,28 @@ static bool replace(struct vnodes *vnodes, uint16_t partition, struct bytes name
     return is_kept;
 }
 
+static struct bytes record_name(struct vnodes *vnodes, uint16_t partition, struct bytes name)
+{
+    struct buf out = arena_buf(&vnodes->env->step, sizeof(HOLD_RECORD_PREFIX) + 2 + name.size);
+
+    buf_put_bytes(&out, BYTES_LITERAL(HOLD_RECORD_PREFIX));
+    buf_put_be16(&out, partition);
+    buf_put_bytes(&out, name);
+    return buf_bytes(&out);
+}
+
+void holds_drop(struct vnodes *vnodes, uint16_t partition)
+{
+    struct log_hold **first = &vnodes->holds.partitions[partition];
+
+    while (*first != NULL) {
+        group_commit_put_meta(vnodes->commit, record_name(vnodes, partition, hold_name(*first)),
+                              NULL);
+        unlink_and_free(&vnodes->holds, first);
+    }
+    publish(vnodes, partition);
+}
+
 static void on_record(void *context, struct bytes key, const struct object *object)
 {
     struct vnodes *vnodes = context;
@@ -113,12 +135,8 @@ static void on_record(void *context, struct bytes key, const struct object *obje
     struct bytes encoded = object != NULL
                                ? log_cursor_newest(object->versions, object->versions_count)
                                : (struct bytes){NULL, 0};
-    struct buf name = arena_buf(&vnodes->env->step, sizeof(HOLD_RECORD_PREFIX) + key.size);
 
-    buf_put_bytes(&name, BYTES_LITERAL(HOLD_RECORD_PREFIX));
-    buf_put_be16(&name, partition);
-    buf_put_bytes(&name, parts.user);
-    group_commit_put_meta(vnodes->commit, buf_bytes(&name),
+    group_commit_put_meta(vnodes->commit, record_name(vnodes, partition, parts.user),
                           replace(vnodes, partition, parts.user, encoded) ? &encoded : NULL);
 }
 

@@ -40,6 +40,8 @@ void holds_release(struct vnodes *vnodes);
 /* Restore a cursor from its meta record, whose key is given without HOLD_RECORD_PREFIX. A malformed
  * record is ignored. */
 void holds_recover(struct vnodes *vnodes, struct bytes key, struct bytes value);
+/* Delete the cursors of a partition whose records are dropped, in the open batch. */
+void holds_drop(struct vnodes *vnodes, uint16_t partition);
 /* End the holds of a partition that have become too old. */
 void holds_expire(struct vnodes *vnodes, uint16_t partition);
 

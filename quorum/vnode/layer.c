@@ -18,10 +18,12 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
     store_init(&layer->store, &layer->health);
     locks_init(&layer->locks, &layer->vnodes);
     checkpoint_init(&layer->checkpoint, layer);
+    drops_init(&layer->drops, &layer->store);
 }
 
 void vnode_layer_release(struct vnode_layer *layer)
 {
+    drops_release(&layer->drops);
     checkpoint_release(&layer->checkpoint);
     locks_release(&layer->locks);
     store_release(&layer->store);

@@ -6,6 +6,7 @@
 
 #include "quorum/record/op.h"
 #include "quorum/vnode/checkpoint.h"
+#include "quorum/vnode/drop.h"
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -35,6 +36,7 @@ struct vnode_layer {
     struct store store;
     struct locks locks;
     struct checkpoint checkpoint;
+    struct drops drops;
 
     /* Eviction keeps the table of uses, and sets this hook for reading it
      * (keyspace/eviction/access.h). */

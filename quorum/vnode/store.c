@@ -24,7 +24,7 @@ struct load {
     struct load *hash_next; /* The next load with the same hash. */
     struct load_waiter *first, **last;
     struct buf metadata; /* If not empty, the payload of this metadata is being read. */
-    uint32_t generation; /* Of the metadata. */
+    uint32_t generation; /* Of the read, or else of the metadata. */
     size_t key_size;
     uint8_t key[];
 };
@@ -49,6 +49,7 @@ void store_release(struct store *store)
     preloads_release(&store->preloads);
     cache_release(&store->cache);
     mem_free(store->generations);
+    mem_free(store->partitions);
     buf_release(&store->scratch);
 }
 
@@ -66,6 +67,8 @@ void store_init(struct store *store, struct health *health)
     cache_init(&store->cache, store->env->config->cache_bytes / 2, store->env->options.hash_seed);
     store->generations =
         mem_alloc_zero(store->env->options.partitions_count, sizeof(store->generations[0]));
+    store->partitions =
+        mem_alloc_zero(store->env->options.partitions_count, sizeof(store->partitions[0]));
     buf_init(&store->scratch, SIZE_MAX);
     map_init(&store->loads_by_id);
     map_init(&store->loads_by_key);
@@ -79,6 +82,11 @@ static uint32_t generation_of(const struct store *store, struct bytes key)
     return store->generations[partition_of_key(store->env, key)][MIN(database, KEY_DATABASE_ALL)];
 }
 
+static bool is_void(const struct store *store, struct bytes key, uint32_t generation)
+{
+    return generation < store->partitions[partition_of_key(store->env, key)].generation_min;
+}
+
 /* Return the cache entry of `key`, or NULL if there is none or it has been invalidated. */
 static struct cache_entry *find_entry(struct store *store, struct bytes key)
 {
@@ -90,7 +98,7 @@ static struct cache_entry *find_entry(struct store *store, struct bytes key)
     /* Neither an absent key nor a range tombstone can bring deleted data back. */
     bool is_valid = entry->sequence > store->commit->durable || entry->record_size == 0 ||
                     key_is_range_tombstone(key);
-    return is_valid ? entry : NULL;
+    return is_valid && !is_void(store, key, entry->generation) ? entry : NULL;
 }
 
 static bool lacks_payload(const struct cache_entry *entry)
@@ -126,6 +134,28 @@ void store_invalidate_cache(struct store *store, uint16_t partition, uint32_t da
     for (unsigned i = 0; i <= KEY_DATABASE_ALL; i++) {
         store->generations[partition][i] += databases >> i & 1;
     }
+}
+
+void store_set_hidden(struct store *store, uint16_t partition, bool is_hidden)
+{
+    struct store_partition *state = &store->partitions[partition];
+
+    state->is_hidden = is_hidden;
+    if (MUTANT(drop_keeps_cache)) {
+        return;
+    }
+    for (unsigned i = 0; i <= KEY_DATABASE_ALL; i++) {
+        state->generation_min = MAX(state->generation_min, store->generations[partition][i] + 1);
+    }
+    for (unsigned i = 0; i <= KEY_DATABASE_ALL; i++) {
+        store->generations[partition][i] = state->generation_min;
+    }
+}
+
+bool store_is_hidden(const struct store *store, uint16_t partition)
+{
+    ASSERT(partition < store->env->options.partitions_count);
+    return store->partitions[partition].is_hidden;
 }
 
 static struct load *load_find(struct store *store, struct bytes key, uint64_t hash)
@@ -230,6 +260,7 @@ static void load_start(struct store *store, struct bytes key, const struct cache
     load->first = NULL;
     load->last = &load->first;
     buf_init(&load->metadata, SIZE_MAX);
+    load->generation = generation_of(store, key);
     load->key_size = key.size;
     memcpy(load->key, key.data, key.size);
     load->hash_next = map_set(&store->loads_by_key, hash, load);
@@ -664,6 +695,15 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
     if (record.size >= STORE_LARGE_SIZE) {
         store->large_bytes_read += record.size;
     }
+    if (store_is_hidden(store, partition_of_key(env, key))) {
+        buf_clear(&load->metadata);
+        err = ERR_NOT_FOUND;
+    } else if (is_void(store, key, load->generation)) {
+        buf_clear(&load->metadata);
+        load->generation = generation_of(store, key);
+        load_read(store, load);
+        return;
+    }
     if (load->metadata.size > 0) {
         if (err == OK) {
             err = load_on_payload(store, load, record);
@@ -743,15 +783,6 @@ static void delete_record(struct store *store, struct bytes key)
     group_commit_put(store->commit, QUORUM_FAMILY_DATA, key_of_payload(&store->env->step, key),
                      NULL);
     group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, NULL);
-}
-
-void store_erase(struct store *store, struct bytes key)
-{
-    store->uncached_sequence = store->commit->sequence;
-    if (key_has_slot(key)) {
-        summary_note_written(store->summary, key);
-    }
-    delete_record(store, key);
 }
 
 /* Rewrite the record from the cache, whose copy is still valid, or else delete it. */

@@ -69,6 +69,12 @@ struct load_waiter {
     struct arena arena;
 };
 
+/* What store_set_hidden has done to a partition. */
+struct store_partition {
+    bool is_hidden;
+    uint32_t generation_min; /* A cache entry or a read of an earlier generation is void. */
+};
+
 /* The record cache and the disk reads in flight. */
 struct store {
     struct env *env;
@@ -89,6 +95,7 @@ struct store {
     /* By partition and database; the internal databases share the last column. A cache entry of an
      * earlier generation counts as evicted. */
     uint32_t (*generations)[KEY_DATABASE_ALL + 1];
+    struct store_partition *partitions;
     struct buf scratch; /* The record that is being encoded. */
     struct map loads_by_id, loads_by_key;
     uint64_t load_next;
@@ -165,6 +172,12 @@ void store_cache_scanned(struct store *store, struct bytes key, struct bytes rec
  * that a scan returns must call this function afterwards. The cached copy would otherwise live
  * on. */
 void store_invalidate_cache(struct store *store, uint16_t partition, uint32_t databases);
+/* Hide the records of a partition while the disk changes them outside any batch, or show them
+ * again. Every load of a hidden key finds it absent. Either call voids all that the cache knows of
+ * the partition, even if it is not durable, and the reads in flight are repeated. */
+void store_set_hidden(struct store *store, uint16_t partition, bool is_hidden);
+/* Return true if the records of a partition are hidden. A scan may still return some of them. */
+bool store_is_hidden(const struct store *store, uint16_t partition);
 
 /* Discarding quarantined records, so that their keys can be written again. */
 
@@ -172,9 +185,6 @@ void store_invalidate_cache(struct store *store, uint16_t partition, uint32_t da
 bool store_is_unreadable(struct store *store, struct bytes key);
 /* Return true if `key` is unreadable and no other replica exists. A write may then replace it. */
 bool store_is_unrecoverable(struct store *store, struct bytes key);
-/* Delete the record of `key` and any separate payload in the open batch, without the bookkeeping
- * of a save. A read of the key then waits until that batch is durable. */
-void store_erase(struct store *store, struct bytes key);
 /* Discard the quarantined records of a partition, except those being read, and return their number.
  * The caller has just reset the dot set, or an operator has accepted the loss of the only copy. */
 size_t store_discard_partition(struct store *store, uint16_t partition);

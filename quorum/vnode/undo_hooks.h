@@ -20,6 +20,7 @@ struct undo_hooks {
     void (*on_lost)(struct kept_flushes *, struct bytes);
     void (*on_commit)(struct kept_flushes *, struct bytes, const struct version *);
     void (*on_swept)(struct kept_flushes *, uint16_t);
+    bool (*keeps_flush)(const struct kept_flushes *, uint16_t);
     bool (*is_copying)(const struct kept_flushes *, uint16_t);
     bool (*has_foreign_pages)(const struct kept_flushes *, uint16_t, uint8_t);
     bool (*is_running)(const struct kept_flushes *);
@@ -69,6 +70,12 @@ static inline void undo_on_swept(const struct undo_hooks *undo, uint16_t partiti
     if (undo->kept != NULL) {
         undo->on_swept(undo->kept, partition);
     }
+}
+
+/* Return true if a flush of `partition` is kept, so that no record may be deleted unseen. */
+static inline bool undo_keeps_flush(const struct undo_hooks *undo, uint16_t partition)
+{
+    return undo->kept != NULL && undo->keeps_flush(undo->kept, partition);
 }
 
 /* Return true if a change of a key in `partition` may have to set its stored record aside. */

@@ -357,7 +357,9 @@
     X(undo_trusts_any_copy, 5, "an undo needs copies with all deleted writes, or a quorum")        \
     X(undo_ignores_record, 0, "an undo reports a flushed partition of which no copy is left")      \
     X(undo_vector_saved_late, 5, "a flush is kept before anti-entropy adds the dots of its key")   \
-    X(undo_ends_at_cleanup, 0, "a kept flush is not complete before the cleanup has ended")        \
+    X(drop_forgets_undo, 0, "a kept flush gets its entries before its partition is dropped")       \
+    X(drop_failure_ignored, 0, "a drop that has failed is repeated")                               \
+    X(drop_keeps_cache, 0, "the cache forgets the records of a dropped partition")                 \
     X(undo_forgets_unreadable, 0, "a kept flush has an entry for an unreadable record")            \
     X(undo_ignores_implied, 0, "a replica keeps a flush from its first implied tombstone on")      \
     X(undo_ignores_late_commit, 0, "an undo has the transactions that commit below the flush")     \

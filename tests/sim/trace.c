@@ -27,6 +27,7 @@ static const char *const EVENT_NAMES[] = {
     [EVENT_PEER_UDP] = "peer datagram",
     [EVENT_DISK_READ] = "disk read",
     [EVENT_DISK_SCAN] = "disk scan",
+    [EVENT_DISK_DROP] = "disk drop",
     [EVENT_DURABLE] = "durable",
     [EVENT_DISK_BLOCKED] = "disk blocked",
     [EVENT_STATS] = "stats",
@@ -44,6 +45,7 @@ static const char *const EFFECT_NAMES[] = {
     [EFFECT_DISK_SCAN] = "disk scan",
     [EFFECT_DISK_PUT] = "disk put",
     [EFFECT_DISK_DELETE] = "disk delete",
+    [EFFECT_DISK_DROP] = "disk drop",
     [EFFECT_DISK_COMMIT] = "disk commit",
     [EFFECT_LOG] = "log",
     [EFFECT_TRACE] = "trace",
@@ -172,6 +174,8 @@ static struct summary event_summary(const struct event *e)
     case EVENT_DISK_SCAN:
         return (struct summary){
             .id = e->disk_scan.id, .err = e->disk_scan.err, .flag = e->disk_scan.more};
+    case EVENT_DISK_DROP:
+        return (struct summary){.id = e->disk_drop.result};
     case EVENT_DURABLE:
         return (struct summary){.number = e->durable.sequence};
     default:
@@ -208,6 +212,8 @@ static struct summary effect_summary(const struct effect *e)
             .number = e->disk_put.family, .key = e->disk_put.key, .bytes = e->disk_put.value};
     case EFFECT_DISK_DELETE:
         return (struct summary){.number = e->disk_delete.family, .key = e->disk_delete.key};
+    case EFFECT_DISK_DROP:
+        return (struct summary){.id = e->disk_drop.first_slot, .flag = e->disk_drop.only_checks};
     case EFFECT_DISK_COMMIT:
         return (struct summary){.number = e->disk_commit.sequence};
     case EFFECT_DISK_CORRUPT:

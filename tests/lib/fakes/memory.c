@@ -363,6 +363,27 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     return OK;
 }
 
+/* The deletions are a commit of their own, and need no compaction. */
+static enum storage_dropped drop(struct storage *storage, const struct storage_drop *slots)
+{
+    struct memory *memory = memory_of(storage);
+    const struct memory_table *table = &memory->tables[STORAGE_DATA];
+    struct memory_commit *open = memory->batch;
+
+    memory->batch = NULL;
+    for (size_t i = 0; i < table->chunks_count && !slots->only_checks; i++) {
+        for (size_t j = 0; j < table->chunks[i]->count; j++) {
+            struct bytes key = memory_record_key(table->chunks[i]->entries[j].record);
+            if (memory_is_dropped(slots, key)) {
+                del(storage, STORAGE_DATA, key);
+            }
+        }
+    }
+    enum err err = commit(storage);
+    memory->batch = open;
+    return err == OK ? STORAGE_DROP_CLEAR : STORAGE_DROP_FAILED;
+}
+
 static void stats(struct storage *storage, struct storage_stats *out)
 {
     struct memory *memory = memory_of(storage);
@@ -393,6 +414,7 @@ static const struct storage_functions memory_functions = {
     .commit = commit,
     .sync = sync,
     .scan = scan,
+    .drop = drop,
     .stats = stats,
     .failure = failure,
     .close = memory_close,
@@ -637,4 +659,11 @@ struct bytes memory_record_key_of(struct bytes key, struct arena *arena)
 
     copy[0] &= (uint8_t)~STORAGE_PAYLOAD_BIT;
     return (struct bytes){copy, key.size};
+}
+
+bool memory_is_dropped(const struct storage_drop *slots, struct bytes key)
+{
+    uint32_t slot = key.size >= 2 ? be16_at(key.data) % (STORAGE_PAYLOAD_BIT * 256U) : UINT32_MAX;
+
+    return slot >= slots->first_slot && slot < slots->end_slot;
 }

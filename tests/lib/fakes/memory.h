@@ -92,3 +92,5 @@ void memory_for_each_record(const struct storage *storage, struct arena *arena,
                             void *context);
 /* Return the key of the record to which a key of STORAGE_DATA belongs, allocated from `arena`. */
 struct bytes memory_record_key_of(struct bytes key, struct arena *arena);
+/* Return true if a drop of `slots` deletes this key of STORAGE_DATA. */
+bool memory_is_dropped(const struct storage_drop *slots, struct bytes key);

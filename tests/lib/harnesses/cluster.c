@@ -33,6 +33,7 @@ struct pending {
     unsigned dialed;            /* EVENT_PEER_FAILED stands for a dial of this host. */
     uint64_t end;               /* The connection end that receives the event, or 0. */
     struct storage_range range; /* Of a read or scan. A read's key is `from`. */
+    struct storage_drop drop;
     uint8_t data[];
 };
 
@@ -431,6 +432,10 @@ static void execute(struct cluster *cluster, unsigned index, const struct effect
     case EFFECT_DISK_DELETE:
         storage_delete(storage, effect->disk_delete.family, effect->disk_delete.key);
         return;
+    case EFFECT_DISK_DROP:
+        post(cluster, index, disk_delay_ns(cluster, index, host->drop_ns), EVENT_DISK_DROP, 0)
+            ->drop = effect->disk_drop;
+        return;
     case EFFECT_DISK_COMMIT:
         commit(cluster, index, &effect->disk_commit);
         return;
@@ -663,6 +668,10 @@ static void complete(struct cluster *cluster, struct pending *pending)
         complete_stats(cluster, pending->host);
     } else if (type == EVENT_DISK_READ || type == EVENT_DISK_SCAN) {
         complete_read(cluster, pending);
+    } else if (type == EVENT_DISK_DROP) {
+        pending->event.disk_drop.result =
+            storage_drop(cluster->hosts[pending->host].directory.storage, &pending->drop);
+        cluster_deliver(cluster, pending->host, &pending->event);
     } else if (type == EVENT_DURABLE) {
         complete_sync(cluster, pending);
     } else if (type == EVENT_PEER_FAILED) {
@@ -825,7 +834,7 @@ void cluster_init(struct cluster *cluster, unsigned hosts_count)
         host->feature_level = feature_level_supported();
         host->deadline_ns = UINT64_MAX;
         host->sync_ns = 2 * NS_PER_MS;
-        host->scan_ns = host->read_ns = NS_PER_MS / 10;
+        host->scan_ns = host->read_ns = host->drop_ns = NS_PER_MS / 10;
         buf_init(&host->admission, SIZE_MAX);
     }
 }

@@ -39,7 +39,7 @@ struct host {
     bool is_initial;                /* The process is given the option initial-members. */
     struct buf admission;           /* The reply to RF.JOIN, for a start on an empty directory. */
     struct last_commit last_commit; /* What the next process finds in shared memory. */
-    uint64_t sync_ns, scan_ns, read_ns;
+    uint64_t sync_ns, scan_ns, read_ns, drop_ns;
     uint64_t turn_ns;       /* Events are handled at multiples of this time, or at once if 0. */
     int64_t skew_ms;        /* The error of the wall clock. */
     uint8_t feature_level;  /* The highest one that the next process supports. */

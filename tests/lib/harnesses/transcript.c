@@ -526,6 +526,11 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
         host->scan_ns = (uint64_t)value * NS_PER_MS;
         return true;
     }
+    if (line_is(line, "deletion", 3) && number_of(line->words[2], 0, 100000, &value)) {
+        print_line(world, "dropping a partition of %s takes %lld ms", it->name, (long long)value);
+        host->drop_ns = (uint64_t)value * NS_PER_MS;
+        return true;
+    }
     if (line_is(line, "read", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "reading a record of %s takes %lld ms", it->name, (long long)value);
         host->read_ns = (uint64_t)value * NS_PER_MS;

@@ -63,6 +63,7 @@
  *     tear n2 k                 make the storage block that holds k unreadable
  *     sync n2 50                set the duration of a sync (default 2)
  *     scan n2 50 | read n2 50   set the duration of a range scan or of a record read
+ *     deletion n2 50            set the duration of a drop, at whose end the records are deleted
  *     hang n2 8000              let the disk finish nothing for this time
  *     measure n2 30             tell the node the time of its syncs and reads, for so many seconds
  *     free n2 0                 set the free disk space in MB

@@ -16,6 +16,7 @@
 #include "tests/sim/check/fallbacks.h"
 #include "tests/sim/check/pages.h"
 #include "tests/sim/check/scans.h"
+#include "tests/sim/check/drops.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/net_partition.h"
 #include "tests/sim/sim.h"
@@ -260,6 +261,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
     if (effect->family != STORAGE_DATA || !key_has_slot(effect->key)) {
         return;
     }
+    drops_on_put(sim, node, effect->key);
     arena_reset(&sim->invariants.scratch);
     enum err err =
         object_decode_metadata(effect->value, effect->key, &sim->invariants.scratch, &object);

@@ -20,6 +20,19 @@ struct expected {
     uint32_t damaged_partitions; /* A bit mask. */
 };
 
+/* Return true if a drop has emptied the summary, so that the records which it has left are void. */
+static bool is_being_dropped(const struct vnode_layer *layer, uint16_t partition)
+{
+    bool is_dropped = vnode_refuses_requests(&layer->vnodes, partition);
+    uint32_t slot, end;
+
+    for (partition_slots(layer->env, partition, &slot, &end); is_dropped && slot < end; slot++) {
+        is_dropped = summary_slot_digest(&layer->summary, slot) == DIGEST_EMPTY &&
+                     !summary_slot_has_residual(&layer->summary, slot);
+    }
+    return is_dropped;
+}
+
 static void add_record(void *context, struct bytes key, struct bytes value)
 {
     struct expected *expected = context;
@@ -28,6 +41,9 @@ static void add_record(void *context, struct bytes key, struct bytes value)
     struct object object;
     bool expires = false;
 
+    if (is_being_dropped(expected->layer, partition)) {
+        return;
+    }
     if (object_decode(value, key, &expected->arena, &object) != OK) {
         expected->is_damaged[key_slot(key)] = true;
         expected->damaged_partitions |= 1U << partition;

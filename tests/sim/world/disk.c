@@ -5,6 +5,7 @@
 #include "node/env/commit_queue.h"
 #include "node/identity/peer_record.h"
 #include "tests/lib/fakes/memory.h"
+#include "tests/sim/check/drops.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 
@@ -12,7 +13,7 @@
 
 enum { DISK_VALUE_MAX = 128 << 20, MARKERS_OLD = 512, HISTORY_MAX = 2000 };
 
-/* A read or scan in flight. */
+/* A read, scan or drop in flight. */
 struct sim_request {
     struct list link;
     struct sim_event event;
@@ -23,6 +24,7 @@ struct sim_request {
     enum storage_family family;
     struct bytes key;
     struct storage_range range;
+    struct storage_drop drop;
     struct commit_position position; /* A scan begins once this is written. */
     struct arena arena;
     enum err err;
@@ -202,6 +204,88 @@ void disk_put(struct sim *sim, unsigned index, const struct effect_disk_put *eff
 void disk_delete(struct sim *sim, unsigned index, const struct effect_disk_delete *effect)
 {
     commit_queue_put(&sim->nodes[index].disk->queue, effect->family, effect->key, NULL);
+}
+
+/* -- Drops. */
+
+static void note_dropped(void *context, struct bytes key, struct bytes value)
+{
+    struct sim_request *request = context;
+
+    (void)value;
+    if (memory_is_dropped(&request->drop, key)) {
+        drops_on_deleted(request->sim, request->index, key);
+    }
+}
+
+/* Delete the records of the first slots of `request`, up to `end_slot`. Return false if the write
+ * has failed and ended the process, which frees the request. */
+static bool drop_slots(struct sim *sim, struct sim_request *request, uint32_t end_slot)
+{
+    struct storage *storage = sim->nodes[request->index].storage;
+    struct sim_request part = *request;
+
+    part.drop.end_slot = end_slot;
+    memory_for_each(storage, STORAGE_DATA, note_dropped, &part);
+    if (storage_drop(storage, &part.drop) == STORAGE_DROP_FAILED) {
+        node_disk_failed(sim, part.index);
+        return false;
+    }
+    return true;
+}
+
+/* A drop fails halfway now and then, as it does when a compaction has met a corrupt file. */
+static void drop_end_run(struct sim *sim, struct sim_event *at)
+{
+    static const enum storage_dropped RESULTS[] = {STORAGE_DROP_CLEAR, STORAGE_DROP_CLEAR,
+                                                   STORAGE_DROP_COMPACTING, STORAGE_DROP_POSTPONED};
+    struct sim_request *request = CONTAINER_OF(at, struct sim_request, event);
+    struct event event = {.type = EVENT_DISK_DROP};
+    unsigned index = request->index;
+    const struct storage_drop drop = request->drop;
+
+    if (node_postpones(sim, &sim->nodes[index], at)) {
+        return;
+    }
+    if (!drop.only_checks && prng_chance(&sim->prng, 16)) {
+        event.disk_drop.result = STORAGE_DROP_FAILED;
+    } else if (drop.only_checks || drop_slots(sim, request, drop.end_slot)) {
+        event.disk_drop.result = RESULTS[prng_below(&sim->prng, ARRAY_COUNT(RESULTS))];
+    } else {
+        return;
+    }
+    request_free(sim, request);
+    node_deliver(sim, index, &event);
+    drops_on_delivered(sim, index, &drop);
+}
+
+static void drop_after_delay(struct sim *sim, struct sim_request *request,
+                             void (*run)(struct sim *, struct sim_event *))
+{
+    uint64_t delay_ns = delay_draw(&sim->swarm.disk_sync, &sim->prng);
+
+    request->event.run = run;
+    sim_after(sim, &request->event, slowed(sim, &sim->nodes[request->index], delay_ns));
+}
+
+static void drop_begin_run(struct sim *sim, struct sim_event *at)
+{
+    struct sim_request *request = CONTAINER_OF(at, struct sim_request, event);
+    uint32_t slots = request->drop.end_slot - request->drop.first_slot;
+
+    if (!node_postpones(sim, &sim->nodes[request->index], at) &&
+        drop_slots(sim, request,
+                   request->drop.end_slot - (uint32_t)prng_below(&sim->prng, slots))) {
+        drop_after_delay(sim, request, drop_end_run);
+    }
+}
+
+void disk_drop(struct sim *sim, unsigned index, const struct storage_drop *drop)
+{
+    struct sim_request *request = request_new(sim, index, 0 /* id */);
+
+    request->drop = *drop;
+    drop_after_delay(sim, request, drop->only_checks ? drop_end_run : drop_begin_run);
 }
 
 /* Write the commit marker after a sync. The marker itself is synced the first time, so that the

@@ -26,6 +26,9 @@ void disk_delete(struct sim *sim, unsigned index, const struct effect_disk_delet
 /* Begin the scan that `effect` requests, once all earlier changes are written. The node later
  * gets EVENT_DISK_SCAN. */
 void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *effect);
+/* Begin a drop. Some records are deleted first, as if with their files, and the others later. The
+ * node then gets EVENT_DISK_DROP. */
+void disk_drop(struct sim *sim, unsigned index, const struct storage_drop *drop);
 /* Queue the open batch as a commit. Return false if it was written at once and that failed; the
  * process must then exit without executing further effects. */
 bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect);

@@ -246,6 +246,9 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
         disk_delete(sim, node->index, &effect->disk_delete);
         invariants_on_delete(sim, node->index, &effect->disk_delete);
         break;
+    case EFFECT_DISK_DROP:
+        disk_drop(sim, node->index, &effect->disk_drop);
+        break;
     case EFFECT_DISK_COMMIT:
         if (!disk_commit(sim, node->index, &effect->disk_commit)) {
             return DISK_FAILED;

@@ -124,16 +124,13 @@ TEST(the_estimate_follows_a_changing_rate)
     check_estimates(64, 15, 15 + 11);
 }
 
-/* Let only the hosts that are deleting a former copy scan slowly. Return their number. */
-static unsigned slow_down_cleanups(struct cluster *cluster)
+/* Return the number of hosts that are deleting a former copy. */
+static unsigned count_cleanups(struct cluster *cluster)
 {
     unsigned count = 0;
 
     for (unsigned i = 0; i < 3; i++) {
-        struct host *host = &cluster->hosts[i];
-        bool is_deleting = progress_own_cleanups(&host->core->progress).size > 0;
-        host->scan_ns = (is_deleting ? 500 : 20) * NS_PER_MS;
-        count += is_deleting;
+        count += progress_own_cleanups(&cluster->hosts[i].core->progress).size > 0;
     }
     return count;
 }
@@ -144,14 +141,16 @@ TEST(a_leave_just_after_a_join_keeps_all_replicas_available)
     struct cluster cluster;
 
     start(&cluster, 4, 4);
-    fill(&cluster, "key", 3000, 8000);
+    fill(&cluster, "key", 300, 100);
+    for (unsigned i = 0; i < 3; i++) {
+        cluster.hosts[i].drop_ns = 5 * NS_PER_SECOND;
+    }
     join_last(&cluster);
     for (unsigned step = 0; step < 100 || is_moving(&cluster); step++) {
         ck_assert_uint_lt(step, 100 * SECONDS_MAX);
-        (void)slow_down_cleanups(&cluster);
         cluster_run(&cluster, 10 * NS_PER_MS);
     }
-    ck_assert_uint_gt(slow_down_cleanups(&cluster), 0);
+    ck_assert_uint_gt(count_cleanups(&cluster), 0);
     ck_assert_int_ne(cluster_call(&cluster, 0, 0, "RF.LEAVE n4").type, RESP_ERROR);
     for (unsigned step = 0; step < 20 || is_moving(&cluster); step++) {
         ck_assert_uint_lt(step, 20 * SECONDS_MAX);

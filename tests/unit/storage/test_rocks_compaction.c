@@ -4,10 +4,12 @@
 
 #include <ftw.h>
 #include <glob.h>
+#include <rocksdb/c.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/prng.h"
+#include "storage/rocks_db.h"
 #include "tests/lib/unit.h"
 
 enum {
@@ -553,7 +555,147 @@ TEST(a_changed_compression_type_of_a_blob_file_fails_only_its_reads)
     close_store();
 }
 
-UNIT_MAIN(a_changed_compression_type_of_a_blob_file_fails_only_its_reads,
+/* -- Drops. */
+
+static enum storage_dropped drop(unsigned first, unsigned end, bool only_checks)
+{
+    return storage_drop(storage, &(struct storage_drop){first, end, only_checks});
+}
+
+static void compact_drops(void)
+{
+    while (rocks_has_due_drop(storage, true /* has_space */)) {
+        ck_assert_int_eq(rocks_compaction_run_drop(storage), OK);
+    }
+}
+
+static size_t count_keys(unsigned first, unsigned end, uint32_t snapshot)
+{
+    uint8_t from[2], to[2];
+    struct storage_entry *entries;
+    struct arena arena;
+    size_t count;
+    bool more;
+
+    be16_set(from, (uint16_t)first);
+    be16_set(to, (uint16_t)end);
+    arena_init(&arena, 1 << 20);
+    const struct storage_range range = {.snapshot = snapshot,
+                                        .from = {from, 2},
+                                        .to = {to, 2},
+                                        .entries_max = SIZE_MAX,
+                                        .bytes_max = SIZE_MAX,
+                                        .omits_payloads = true};
+    ck_assert_int_eq(storage_scan(storage, &range, &arena, &entries, &count, &more), OK);
+    arena_release(&arena);
+    return count;
+}
+
+static bool has_range_deletions(void)
+{
+    char *text =
+        rocksdb_property_value(rocks_db_of(storage)->handle, "rocksdb.aggregated-table-properties");
+    bool is_found = strstr(text, "# range deletions=0;") == NULL;
+
+    rocksdb_free(text);
+    return is_found;
+}
+
+TEST(a_drop_frees_its_range_and_rewrites_only_the_files_at_its_ends)
+{
+    const unsigned payloads = STORAGE_PAYLOAD_BIT << 8;
+
+    open_store();
+    put(STORAGE_DATA, payloads + KEYS / 2, VALUE_SIZE);
+    put(STORAGE_DATA, payloads + KEYS * 3 / 4, VALUE_SIZE);
+    uint64_t full = fill(STORAGE_DATA, 0), before = written_bytes();
+    ck_assert_int_eq(drop(KEYS / 4, KEYS * 3 / 4, false), STORAGE_DROP_COMPACTING);
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full * 3 / 4);
+    ck_assert_uint_eq(count_keys(KEYS / 4, KEYS * 3 / 4, 0), 0);
+    compact_drops();
+    ck_assert_int_eq(drop(KEYS / 4, KEYS * 3 / 4, true), STORAGE_DROP_CLEAR);
+    ck_assert_uint_lt(written_bytes() - before, full / 2);
+    ck_assert_uint_eq(count_keys(0, 2 * payloads, 0), KEYS / 2 + 1);
+    ck_assert(!has_range_deletions());
+
+    before = written_bytes();
+    ck_assert_int_eq(drop(KEYS / 4, KEYS * 3 / 4, false), STORAGE_DROP_CLEAR);
+    ck_assert_uint_eq(written_bytes(), before);
+    delete_data(KEYS / 2, 0); /* A deletion marker alone must go too. */
+    ck_assert_int_eq(drop(KEYS / 4, KEYS * 3 / 4, false), STORAGE_DROP_COMPACTING);
+    close_store();
+}
+
+/* Dropped ranges are written again, so that some have keys only in the upper levels. */
+TEST(no_range_deletion_stays_wherever_the_keys_were)
+{
+    enum { WIDTH = KEYS / 8 };
+
+    open_store();
+    (void)fill(STORAGE_DATA, 0);
+    for (unsigned round = 0; round < 24; round++) {
+        unsigned first = (unsigned)prng_below(&prng, KEYS / WIDTH - 1) * WIDTH;
+        for (unsigned i = 0; i < 1U << round % 12; i++) {
+            put(STORAGE_DATA, first + (unsigned)prng_below(&prng, 2 * WIDTH), VALUE_SIZE);
+        }
+        size_t others = count_keys(0, first, 0) + count_keys(first + WIDTH, KEYS, 0);
+        ck_assert_int_ne(drop(first, first + WIDTH, false), STORAGE_DROP_FAILED);
+        compact_drops();
+        ck_assert_int_eq(drop(first, first + WIDTH, false), STORAGE_DROP_CLEAR);
+        ck_assert_uint_eq(count_keys(0, KEYS, 0), others);
+        ck_assert_int_eq(rocks_flush(storage), OK);
+        ck_assert_msg(!has_range_deletions(), "round %u", round);
+    }
+    close_store();
+}
+
+TEST(a_snapshot_or_a_full_disk_postpones_the_compaction_of_a_drop)
+{
+    open_store();
+    uint64_t full = fill(STORAGE_DATA, 0);
+    rocks_set_snapshot(storage, 1, true);
+    ck_assert_int_eq(drop(0, KEYS / 2, false), STORAGE_DROP_POSTPONED);
+    rocks_set_snapshot(storage, 2, true);
+    ck_assert_int_eq(rocks_compact(storage), OK);
+    ck_assert(!rocks_has_due_drop(storage, true /* has_space */));
+    ck_assert_uint_eq(count_keys(0, KEYS, 1), KEYS);
+    ck_assert_uint_eq(count_keys(0, KEYS, 2), KEYS / 2);
+    put(STORAGE_DATA, 0, VALUE_SIZE); /* The partition has returned. */
+    rocks_set_snapshot(storage, 1, false);
+    ck_assert(!rocks_has_due_drop(storage, false /* has_space */));
+    ck_assert_int_eq(drop(0, KEYS / 2, true), STORAGE_DROP_POSTPONED);
+    compact_drops(); /* The later snapshot does not hold it up. */
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full * 3 / 5);
+    ck_assert_uint_eq(count_keys(0, KEYS, 0), KEYS / 2 + 1);
+    ck_assert(!has_range_deletions());
+    close_store();
+}
+
+TEST(a_drop_frees_blob_files)
+{
+    struct rocks_plan plan;
+
+    open_store();
+    put(STORAGE_DATA, 0, BLOB_SIZE);
+    rocks_allow_blobs(storage);
+    for (unsigned i = 0; i < BLOBS; i++) {
+        put(STORAGE_DATA, i * 37 % BLOBS * BLOB_EVERY, BLOB_SIZE);
+    }
+    ck_assert_int_eq(rocks_compact(storage), OK);
+    uint64_t full = rocks_count_bytes(storage, STORAGE_DATA);
+    ck_assert_int_eq(drop(0, KEYS / 2, false), STORAGE_DROP_COMPACTING);
+    rocks_plan_after_drops(storage, &plan);
+    compact_drops();
+    run_plan(&plan);
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full * 3 / 5);
+    ck_assert_uint_eq(count_keys(0, KEYS, 0), BLOBS / 2);
+    close_store();
+}
+
+UNIT_MAIN(a_drop_frees_its_range_and_rewrites_only_the_files_at_its_ends,
+          no_range_deletion_stays_wherever_the_keys_were,
+          a_snapshot_or_a_full_disk_postpones_the_compaction_of_a_drop, a_drop_frees_blob_files,
+          a_changed_compression_type_of_a_blob_file_fails_only_its_reads,
           a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
           a_deleted_range_is_freed_without_rewriting_the_others,
           a_few_deleted_large_values_are_freed, delivered_hints_are_freed,

@@ -111,14 +111,25 @@ TEST(a_read_waits_until_a_write_past_the_cache_is_durable)
     fixture_release(&fixture);
 }
 
-TEST(a_read_waits_until_the_erasure_of_a_record_is_durable)
+TEST(a_hidden_record_is_absent_and_a_read_from_before_is_repeated)
 {
+    struct object object;
+    uint64_t sequence;
+
     begin();
-    store_erase(store, fixture.key);
+    uint16_t partition = partition_of_key(store->env, fixture.key);
     ck_assert_int_eq(load(1), LOAD_WAITING);
-    ck_assert_uint_eq(fixture.reads_count, 0);
-    fixture_sync(&fixture);
-    ck_assert_uint_eq(fixture.reads_count, 1);
+    store_set_hidden(store, partition, true);
+    store_on_read(store, fixture.read_id, OK, record_of(peer_write(7, "value")));
+    ck_assert(store_peek(store, fixture.key, &object, &sequence) && object_is_empty(&object));
+    store_set_hidden(store, partition, false);
+    ck_assert_int_eq(load(2), LOAD_WAITING);
+    store_set_hidden(store, partition, false);
+    fixture_fail_read(&fixture, ERR_NOT_FOUND);
+    ck_assert_uint_eq(calls_count, 1);
+    ck_assert_uint_eq(fixture.reads_count, 3);
+    store_on_read(store, fixture.read_id, OK, record_of(peer_write(7, "value")));
+    ck_assert(store_peek(store, fixture.key, &object, &sequence) && !object_is_empty(&object));
     fixture_release(&fixture);
 }
 
@@ -308,7 +319,7 @@ TEST(a_write_in_the_batch_that_voids_the_log_is_known_to_be_stored)
 UNIT_MAIN(a_write_in_the_batch_that_voids_the_log_is_known_to_be_stored,
           concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_of_a_key_is_cached,
           a_read_waits_until_a_write_past_the_cache_is_durable,
-          a_read_waits_until_the_erasure_of_a_record_is_durable,
+          a_hidden_record_is_absent_and_a_read_from_before_is_repeated,
           a_record_that_is_damaged_while_it_is_cached_is_not_served,
           a_corrupt_record_is_an_error_and_not_an_absent_key,
           a_saved_object_may_be_revealed_only_after_the_sync,

@@ -1,0 +1,182 @@
+#include "storage/rocks_drop.h"
+
+#include <rocksdb/c.h>
+#include <string.h>
+
+#include "storage/rocks_property.h"
+
+enum { PAYLOADS_OFFSET = STORAGE_PAYLOAD_BIT << 8 };
+
+void rocks_drops_init(struct rocks_drops *drops)
+{
+    *drops = (struct rocks_drops){0};
+    pthread_mutex_init(&drops->mutex, NULL);
+}
+
+void rocks_drops_release(struct rocks_drops *drops)
+{
+    pthread_mutex_destroy(&drops->mutex);
+    mem_free(drops->ranges);
+}
+
+/* -- The list of ranges. The caller holds the mutex. */
+
+static struct rocks_dropped *find(struct rocks_drops *drops, uint32_t first, uint32_t end)
+{
+    for (size_t i = 0; i < drops->count; i++) {
+        if (drops->ranges[i].first == first && drops->ranges[i].end == end) {
+            return &drops->ranges[i];
+        }
+    }
+    return NULL;
+}
+
+static void unlist(struct rocks_drops *drops, struct rocks_dropped *range)
+{
+    drops->count--;
+    memmove(range, range + 1, (size_t)(drops->ranges + drops->count - range) * sizeof(*range));
+}
+
+static void list_last(struct rocks_drops *drops, struct rocks_dropped range)
+{
+    struct rocks_dropped *earlier = find(drops, range.first, range.end);
+
+    if (earlier != NULL) {
+        unlist(drops, earlier);
+    }
+    drops->ranges = mem_resize(drops->ranges, (drops->count + 1) * sizeof(range));
+    drops->ranges[drops->count++] = range;
+}
+
+/* -- Deleting. */
+
+/* Return true if the range may have a key or a deletion marker, even under a range deletion. */
+static bool has_entries(const struct rocks_db *db, const char from[2], const char to[2])
+{
+    rocksdb_perfcontext_t *context = rocksdb_perfcontext_create(); /* Of this thread. */
+    uint64_t markers = rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count);
+    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+    char *status = NULL;
+
+    rocksdb_readoptions_set_total_order_seek(options, 1);
+    rocksdb_readoptions_set_ignore_range_deletions(options, 1);
+    rocksdb_readoptions_set_max_skippable_internal_keys(options, 1); /* More cause a status. */
+    rocksdb_readoptions_set_iterate_upper_bound(options, to, 2);
+    rocksdb_iterator_t *iterator =
+        rocksdb_create_iterator_cf(db->handle, options, db->families[STORAGE_DATA]);
+    rocksdb_iter_seek(iterator, from, 2);
+    rocksdb_iter_get_error(iterator, &status);
+    bool is_found =
+        rocksdb_iter_valid(iterator) || status != NULL ||
+        rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count) != markers;
+    rocksdb_free(status);
+    rocksdb_iter_destroy(iterator);
+    rocksdb_readoptions_destroy(options);
+    rocksdb_perfcontext_destroy(context);
+    return is_found;
+}
+
+static char *delete_range(struct rocks_drops *drops, const struct rocks_db *db,
+                          struct rocks_dropped range, bool deletes_files)
+{
+    rocksdb_column_family_handle_t *data = db->families[STORAGE_DATA];
+    char from[2], to[2], *status = NULL;
+
+    be16_set((uint8_t *)from, range.first);
+    be16_set((uint8_t *)to, range.end);
+    if (deletes_files) { /* RocksDB includes the key `to`, but all stored keys are longer. */
+        rocksdb_delete_file_in_range_cf(db->handle, data, from, 2, to, 2, &status);
+    }
+    if (status != NULL || !has_entries(db, from, to)) {
+        return status;
+    }
+    rocksdb_writeoptions_t *options = rocksdb_writeoptions_create();
+    rocksdb_delete_range_cf(db->handle, options, data, from, 2, to, 2, &status);
+    rocksdb_writeoptions_destroy(options);
+    if (status == NULL) {
+        range.sequence = rocksdb_get_latest_sequence_number(db->handle);
+        pthread_mutex_lock(&drops->mutex);
+        list_last(drops, range);
+        pthread_mutex_unlock(&drops->mutex);
+    }
+    return status;
+}
+
+char *rocks_drops_delete(struct rocks_drops *drops, const struct rocks_db *db,
+                         const struct storage_drop *drop, bool has_snapshot)
+{
+    bool deletes_files =
+        !has_snapshot && rocks_property(db, STORAGE_DATA, "rocksdb.num-blob-files") == 0;
+    char *status = NULL;
+
+    for (uint32_t offset = 0; offset <= PAYLOADS_OFFSET && status == NULL;
+         offset += PAYLOADS_OFFSET) {
+        const struct rocks_dropped range = {.first = (uint16_t)(drop->first_slot + offset),
+                                            .end = (uint16_t)(drop->end_slot + offset)};
+        status = delete_range(drops, db, range, deletes_files);
+    }
+    return status;
+}
+
+/* -- Compacting. */
+
+/* Return the sequence number of the oldest snapshot, or UINT64_MAX. Scans take snapshots too. */
+static uint64_t oldest_snapshot(const struct rocks_db *db)
+{
+    uint64_t sequence = rocks_property(db, STORAGE_DATA, "rocksdb.oldest-snapshot-sequence");
+
+    return sequence == 0 ? UINT64_MAX : sequence;
+}
+
+enum storage_dropped rocks_drops_state(struct rocks_drops *drops, const struct rocks_db *db,
+                                       const struct storage_drop *drop, bool has_snapshot)
+{
+    uint64_t oldest = has_snapshot ? oldest_snapshot(db) : UINT64_MAX;
+    uint64_t sequence = 0;
+
+    pthread_mutex_lock(&drops->mutex);
+    for (uint32_t offset = 0; offset <= PAYLOADS_OFFSET; offset += PAYLOADS_OFFSET) {
+        const struct rocks_dropped *range =
+            find(drops, drop->first_slot + offset, drop->end_slot + offset);
+        if (range != NULL) {
+            sequence = MAX(sequence, range->sequence);
+        }
+    }
+    bool is_postponed = drops->lacks_space || db->has_corrupt_file || oldest < sequence;
+    pthread_mutex_unlock(&drops->mutex);
+    if (sequence == 0) {
+        return STORAGE_DROP_CLEAR;
+    }
+    return is_postponed ? STORAGE_DROP_POSTPONED : STORAGE_DROP_COMPACTING;
+}
+
+void rocks_drops_set_space(struct rocks_drops *drops, bool has_space)
+{
+    pthread_mutex_lock(&drops->mutex);
+    drops->lacks_space = !has_space;
+    pthread_mutex_unlock(&drops->mutex);
+}
+
+bool rocks_drops_next(struct rocks_drops *drops, const struct rocks_db *db,
+                      struct rocks_dropped *out)
+{
+    pthread_mutex_lock(&drops->mutex);
+    bool has_range = drops->count > 0 && !drops->lacks_space;
+    const struct rocks_dropped range = has_range ? drops->ranges[0] : (struct rocks_dropped){0};
+    pthread_mutex_unlock(&drops->mutex);
+    if (!has_range || oldest_snapshot(db) < range.sequence) {
+        return false;
+    }
+    *out = range;
+    return true;
+}
+
+void rocks_drops_on_compacted(struct rocks_drops *drops, struct rocks_dropped range)
+{
+    pthread_mutex_lock(&drops->mutex);
+    struct rocks_dropped *listed = find(drops, range.first, range.end);
+    if (listed != NULL && listed->sequence == range.sequence) { /* It was not dropped again. */
+        unlist(drops, listed);
+    }
+    pthread_mutex_unlock(&drops->mutex);
+}
