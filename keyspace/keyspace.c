@@ -197,6 +197,7 @@ void keyspace_serve(struct keyspace *keyspace, struct now now)
     hints_drop_corrupt(&keyspace->hints);
     for (uint32_t p = 0; p < keyspace->env.options.partitions_count; p++) {
         handoff_next(&keyspace->transfers, (uint16_t)p);
+        fill_begin_if_empty(&keyspace->transfers, (uint16_t)p);
         health_on_start(&keyspace->vnode.health, (uint16_t)p);
         readiness_reset(&keyspace->vnode.readiness, (uint16_t)p, false /* wait */);
     }
@@ -240,6 +241,26 @@ void keyspace_on_drop(struct keyspace *keyspace, struct now now, enum quorum_dro
     ASSERT(keyspace->env.depth == 0);
     env_enter(&keyspace->env, now);
     drops_on_result(&keyspace->vnode.drops, result);
+    env_leave(&keyspace->env);
+}
+
+void keyspace_on_load(struct keyspace *keyspace, struct now now, const struct fill_report *report)
+{
+    ASSERT(keyspace->env.depth == 0);
+    env_enter(&keyspace->env, now);
+    fill_on_report(&keyspace->transfers, report);
+    env_leave(&keyspace->env);
+}
+
+bool keyspace_wants_snapshots(const struct keyspace *keyspace)
+{
+    return fill_send_wants_snapshots(&keyspace->transfers);
+}
+
+void keyspace_take_snapshots(struct keyspace *keyspace, struct now now)
+{
+    env_enter(&keyspace->env, now);
+    fill_send_take_snapshots(&keyspace->transfers);
     env_leave(&keyspace->env);
 }
 

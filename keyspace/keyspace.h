@@ -24,6 +24,7 @@
 #include "quorum/record/replicas.h"
 #include "quorum/scrub/report.h"
 
+struct fill_report;
 struct keyspace;
 struct feed_consumer;
 
@@ -59,6 +60,12 @@ void keyspace_on_scan(struct keyspace *keyspace, struct now now, uint64_t id, en
                       const struct quorum_scanned *entries, size_t count, bool more);
 /* Handle the result of io.drop. */
 void keyspace_on_drop(struct keyspace *keyspace, struct now now, enum quorum_dropped result);
+/* Handle the result of io.load, which is borrowed. */
+void keyspace_on_load(struct keyspace *keyspace, struct now now, const struct fill_report *report);
+/* Return true if the caller must close the open batch, and then call keyspace_take_snapshots. */
+bool keyspace_wants_snapshots(const struct keyspace *keyspace);
+/* Take the snapshots from which other members are filled. The batch must have just been closed. */
+void keyspace_take_snapshots(struct keyspace *keyspace, struct now now);
 /* Return true if anything was written since the last keyspace_close_batch. */
 bool keyspace_batch_is_open(const struct keyspace *keyspace);
 /* Have the open batch synced before it is reported durable, whatever the option `sync` says. */

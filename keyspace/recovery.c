@@ -83,6 +83,12 @@ enum err keyspace_recover_transfer(struct keyspace *keyspace, uint16_t partition
     return transfer_recover(&keyspace->transfers, partition, value);
 }
 
+enum err keyspace_recover_fill(struct keyspace *keyspace, uint16_t partition)
+{
+    ASSERT(!keyspace->env.serving);
+    return fill_recover(&keyspace->transfers, partition);
+}
+
 enum err keyspace_recover_health(struct keyspace *keyspace, uint16_t partition, struct bytes value)
 {
     ASSERT(!keyspace->env.serving);

@@ -41,6 +41,8 @@ MUST_CHECK enum err keyspace_recover_store_epoch(struct keyspace *keyspace, uint
 /* Restore a partition transfer in progress (meta key "s" + partition). */
 MUST_CHECK enum err keyspace_recover_transfer(struct keyspace *keyspace, uint16_t partition,
                                               struct bytes value);
+/* Restore a fill that a restart has interrupted. Return ERR_MALFORMED for an unknown partition. */
+MUST_CHECK enum err keyspace_recover_fill(struct keyspace *keyspace, uint16_t partition);
 /* Restore the mark that a partition may have lost records (meta key "l" + partition). */
 MUST_CHECK enum err keyspace_recover_health(struct keyspace *keyspace, uint16_t partition,
                                             struct bytes value);

@@ -170,6 +170,9 @@ static void advance_commits(struct node *node)
         } else if (snapshots_are_requested(&node->snapshots)) {
             on_batch_end(node);
             snapshots_create(&node->snapshots);
+        } else if (node->env.keyspace != NULL && keyspace_wants_snapshots(node->env.keyspace)) {
+            on_batch_end(node);
+            keyspace_take_snapshots(node->env.keyspace, node->env.now);
         } else {
             return;
         }
@@ -343,6 +346,9 @@ static void dispatch(struct node *node, const struct event *event)
         return;
     case EVENT_DISK_DROP:
         keyspace_on_drop(node->env.keyspace, now, (enum quorum_dropped)event->disk_drop.result);
+        return;
+    case EVENT_DISK_LOAD:
+        keyspace_on_load(node->env.keyspace, now, event->disk_load);
         return;
     case EVENT_DISK_BLOCKED:
         disk_space_on_blocked(&node->disk_space, event->disk_blocked.blocked);

@@ -125,6 +125,9 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
     } else if (kind == 's') {
         require_record(node, keyspace_recover_transfer(keyspace, number, value),
                        "the transfer of partition", number);
+    } else if (kind == 'g') {
+        require_record(node, keyspace_recover_fill(keyspace, number), "the fill of partition",
+                       number);
     } else if (kind == 'l') {
         require_record(node, keyspace_recover_health(keyspace, number, value),
                        "the integrity check of partition", number);

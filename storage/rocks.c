@@ -16,6 +16,7 @@
 #include "storage/rocks_drop.h"
 #include "storage/rocks_failure.h"
 #include "storage/rocks_filters.h"
+#include "storage/rocks_load.h"
 #include "storage/rocks_property.h"
 #include "storage/rocks_zeros.h"
 
@@ -23,6 +24,8 @@ enum {
     BLOCK_CACHE_TIER = 1,      /* rocksdb::ReadTier::kBlockCacheTier. */
     BATCH_KEEP_SIZE = 4 << 20, /* A larger batch is recreated to free its memory. */
     SCAN_ENTRIES_FIRST = 32,
+    SNAPSHOTS_COUNT = STORAGE_SNAPSHOTS_MAX + STORAGE_FILL_SNAPSHOTS_MAX,
+    LOAD_LEVEL0_FILES_MAX = 16, /* Half of the number at which RocksDB delays all writes. */
     FILL_PERIOD = 32, /* One disk read in so many fills the block cache, to restore indexes. */
 };
 
@@ -41,12 +44,12 @@ struct rocks {
     atomic_uint disk_reads;
     rocksdb_writeoptions_t *write;
     rocksdb_writebatch_t *batch; /* The open batch. One thread at a time uses it. */
-    const rocksdb_snapshot_t
-        *_Atomic snapshots[STORAGE_SNAPSHOTS_MAX]; /* By number - 1; NULL: none. */
-    atomic_bool has_large_values, writes_blobs;    /* See rocks_allow_blobs. */
+    const rocksdb_snapshot_t *_Atomic snapshots[SNAPSHOTS_COUNT]; /* By number - 1; NULL: none. */
+    atomic_bool has_large_values, writes_blobs;                   /* See rocks_allow_blobs. */
     struct rocks_counters counters;
     struct rocks_failures failures;
     struct rocks_zeros zeros;
+    struct rocks_load loads[STORAGE_LOADS_MAX];
     struct rocks_drops drops;
     atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
     atomic_bool is_stopped_by_corruption;
@@ -609,6 +612,38 @@ static uint64_t level0_files(struct rocks *rocks)
     return (uint64_t)files;
 }
 
+/* A file lands in level 0 if every other level has a file that spans its range. */
+static enum err load(struct storage *storage, const struct storage_load *part, bool *is_behind)
+{
+    struct rocks *rocks = rocks_of(storage);
+
+    if (rocks_failure_is_fatal(&rocks->failures)) {
+        return ERR_IO;
+    }
+    for (size_t i = 0; i < part->entries_count; i++) {
+        if (part->entries[i].value.size >= ROCKS_BLOB_SIZE_MIN) {
+            rocks->has_large_values = true; /* A compaction moves the value to a blob file. */
+        }
+    }
+    pthread_rwlock_rdlock(&rocks->db_lock);
+    char *status = rocks_load_add(&rocks->loads[part->number], &rocks->db, part);
+    *is_behind = level0_files(rocks) >= LOAD_LEVEL0_FILES_MAX;
+    pthread_rwlock_unlock(&rocks->db_lock);
+    if (status == NULL) {
+        return OK;
+    }
+    rocks_failure_note(&rocks->failures, "ingestion", status);
+    rocksdb_free(status);
+    return ERR_IO;
+}
+
+static void discard_loads(struct rocks *rocks)
+{
+    for (uint32_t number = 0; number < STORAGE_LOADS_MAX; number++) {
+        rocks_load_discard(&rocks->loads[number], &rocks->db, number);
+    }
+}
+
 /* Return the size of level 0 and of the next level in use, unless that is the last one. One
  * compaction rewrites both. Neither has a size limit: while compaction is behind, RocksDB prefers
  * level 0, so the other level keeps growing. */
@@ -700,14 +735,14 @@ uint64_t rocks_take_stall_ns(void)
 
 static void set_snapshot_locked(struct rocks *rocks, uint32_t number, bool is_held)
 {
-    ASSERT(number - 1 < STORAGE_SNAPSHOTS_MAX);
+    ASSERT(number - 1 < SNAPSHOTS_COUNT);
     if (rocks->snapshots[number - 1] != NULL) {
         rocksdb_release_snapshot(rocks->db.handle, rocks->snapshots[number - 1]);
     }
     rocks->snapshots[number - 1] = is_held ? rocksdb_create_snapshot(rocks->db.handle) : NULL;
 }
 
-void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held)
+static void set_snapshot(struct storage *storage, uint32_t number, bool is_held)
 {
     struct rocks *rocks = rocks_of(storage);
 
@@ -718,7 +753,7 @@ void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held)
 
 static void release_snapshots(struct storage *storage)
 {
-    for (uint32_t number = 1; number <= STORAGE_SNAPSHOTS_MAX; number++) {
+    for (uint32_t number = 1; number <= SNAPSHOTS_COUNT; number++) {
         set_snapshot_locked(rocks_of(storage), number, false);
     }
 }
@@ -787,6 +822,7 @@ static void rocks_close(struct storage *storage)
     struct rocks *rocks = rocks_of(storage);
 
     release_snapshots(storage);
+    discard_loads(rocks);
     pthread_rwlock_destroy(&rocks->db_lock);
     rocks_drops_release(&rocks->drops);
     rocksdb_writebatch_destroy(rocks->batch);
@@ -807,6 +843,8 @@ static const struct storage_functions rocks_functions = {
     .sync = sync,
     .scan = scan,
     .drop = drop,
+    .load = load,
+    .set_snapshot = set_snapshot,
     .stats = stats,
     .failure = failure,
     .close = rocks_close,
@@ -848,6 +886,7 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     rocks->write = rocksdb_writeoptions_create();
     rocksdb_writeoptions_set_sync(rocks->write, 0);
     rocks->batch = rocksdb_writebatch_create();
+    discard_loads(rocks);
     if (options->zero_fill) {
         rocks_zeros_enable(&rocks->zeros, db.directory);
     }

@@ -74,9 +74,6 @@ void rocks_measure_stalls(void);
  * disk. The result is 0 without rocks_measure_stalls. */
 uint64_t rocks_take_stall_ns(void);
 
-/* Take or release snapshot `number`, from 1 to STORAGE_SNAPSHOTS_MAX. A snapshot holds the commits
- * so far, and keeps their disk space in use. No scan of it may be running when it is released. */
-void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held);
 /* Return true if the store has outgrown the filters that its files hold, and needs rocks_reopen.
  * That would end its snapshots, so the limits are doubled while it has any. */
 bool rocks_needs_reopen(struct storage *storage);

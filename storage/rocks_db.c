@@ -376,6 +376,15 @@ static rocksdb_block_based_table_options_t *table_options(const struct rocks_db 
     return table;
 }
 
+void rocks_db_set_file_options(const struct rocks_db *db, rocksdb_options_t *options)
+{
+    rocksdb_block_based_table_options_t *table = table_options(db);
+
+    rocksdb_options_set_block_based_table_factory(options, table);
+    rocksdb_options_set_compression(options, rocksdb_lz4_compression);
+    rocksdb_block_based_options_destroy(table);
+}
+
 static rocksdb_options_t *family_options(const struct rocks_family *family,
                                          size_t write_buffer_bytes,
                                          rocksdb_block_based_table_options_t *table)

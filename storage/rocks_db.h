@@ -8,6 +8,8 @@
 
 #include <limits.h>
 
+struct rocksdb_options_t;
+
 /* rocks_filters.h describes these states. */
 enum rocks_filters { ROCKS_FILTERS_HELD, ROCKS_FILTERS_REWRITING, ROCKS_FILTERS_CACHED };
 
@@ -35,5 +37,7 @@ MUST_CHECK enum err rocks_db_reopen(struct rocks_db *db, enum rocks_filters filt
  * is changed, but the WAL is replayed into memory. Return -1 if the record is empty, or if it or
  * the store is missing or unreadable. */
 int rocks_db_peek_meta(const char *directory, struct bytes name);
+/* Set what a writer of table files needs, so that its files are like those of STORAGE_DATA. */
+void rocks_db_set_file_options(const struct rocks_db *db, struct rocksdb_options_t *options);
 /* Wait for background work to stop, then close the database and free its handles. */
 void rocks_db_close(struct rocks_db *db);

@@ -48,6 +48,26 @@ enum err storage_sync(struct storage *storage)
     return err;
 }
 
+/* Replace the entries of a scan by one, as `is_packed` describes. There must be at least one. */
+static void pack(struct storage_entry *entries, size_t *count, struct arena *arena)
+{
+    enum { SIZES_MAX = 20 }; /* Two varints. */
+    size_t size = 0;
+
+    for (size_t i = 0; i < *count; i++) {
+        size += SIZES_MAX + entries[i].key.size + entries[i].value.size;
+    }
+    struct buf packed = arena_buf(arena, size);
+    for (size_t i = 0; i < *count; i++) {
+        buf_put_varint(&packed, entries[i].key.size);
+        buf_put_bytes(&packed, entries[i].key);
+        buf_put_varint(&packed, entries[i].value.size);
+        buf_put_bytes(&packed, entries[i].value);
+    }
+    entries[0] = (struct storage_entry){entries[*count - 1].key, buf_bytes(&packed)};
+    *count = 1;
+}
+
 enum err storage_scan(struct storage *storage, const struct storage_range *range,
                       struct arena *arena, struct storage_entry **entries, size_t *entries_count,
                       bool *more)
@@ -59,7 +79,29 @@ enum err storage_scan(struct storage *storage, const struct storage_range *range
     *entries = NULL;
     *entries_count = 0;
     *more = false;
-    return storage->functions->scan(storage, range, arena, entries, entries_count, more);
+    enum err err = storage->functions->scan(storage, range, arena, entries, entries_count, more);
+    if (range->is_packed && err != OK) {
+        *entries_count = 0;
+    } else if (range->is_packed && *entries_count > 0) {
+        pack(*entries, entries_count, arena);
+    }
+    return err;
+}
+
+enum err storage_load(struct storage *storage, const struct storage_load *part, bool *is_behind)
+{
+    ASSERT(part->number < STORAGE_LOADS_MAX);
+    *is_behind = false;
+    enum err err = storage->functions->load(storage, part, is_behind);
+    ASSERT(err == OK || err == ERR_IO);
+    return err;
+}
+
+void storage_set_snapshot(struct storage *storage, uint32_t number, bool is_held)
+{
+    ASSERT(number > 0);
+    ASSERT(number <= STORAGE_SNAPSHOTS_MAX + STORAGE_FILL_SNAPSHOTS_MAX);
+    storage->functions->set_snapshot(storage, number, is_held);
 }
 
 enum storage_dropped storage_drop(struct storage *storage, const struct storage_drop *drop)

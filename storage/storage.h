@@ -38,7 +38,9 @@ struct storage_entry {
     struct bytes key, value;
 };
 
-enum { STORAGE_SNAPSHOTS_MAX = 4 };
+/* The snapshots from 1 to STORAGE_SNAPSHOTS_MAX are for backups and exports. Each of the following
+ * ones is for a partition that is being sent, and protects no other from storage_drop. */
+enum { STORAGE_SNAPSHOTS_MAX = 4, STORAGE_FILL_SNAPSHOTS_MAX = 4 };
 
 /* Deleted bytes are counted per range of STORAGE_DATA. The range of a key is its first two bytes,
  * which are its slot and STORAGE_PAYLOAD_BIT, shifted right. */
@@ -59,7 +61,7 @@ enum { STORAGE_READS_MAX = 32 }; /* RocksDB processes this many keys together. *
 
 struct storage_range {
     enum storage_family family;
-    uint32_t snapshot;     /* The number of a snapshot (rocks.h), or 0 for the latest commit. */
+    uint32_t snapshot;     /* The number of a snapshot, or 0 for the latest commit. */
     struct bytes from;     /* First key, inclusive. */
     struct bytes to;       /* Exclusive. Empty means the end of the family. */
     struct bytes prefixes; /* Only the keys that this list selects (base/prefix_filter.h). */
@@ -74,6 +76,22 @@ struct storage_range {
     /* Unless this is set, a separate payload that exists is appended to its metadata. Both are from
      * the same commit. */
     bool omits_payloads;
+    /* The result has at most one entry. Its key is the last one that was read, and its value holds
+     * all that was read: key size varint | key | value size varint | value | ... After an error,
+     * there is no entry. */
+    bool is_packed;
+};
+
+enum { STORAGE_LOADS_MAX = 4 };
+
+/* One part of a *load*, which adds sorted entries to an empty range of STORAGE_DATA. */
+struct storage_load {
+    uint32_t number; /* Below STORAGE_LOADS_MAX. */
+    /* The records ascend throughout the load, and so do the separate payloads. */
+    const struct storage_entry *entries;
+    size_t entries_count;
+    bool is_first; /* The entries of earlier parts that are not in the store yet are discarded. */
+    bool is_last;
 };
 
 enum { STORAGE_SKIP_SIZE = 3 };
@@ -130,6 +148,8 @@ struct storage_functions {
     enum err (*scan)(struct storage *, const struct storage_range *, struct arena *,
                      struct storage_entry **entries, size_t *entries_count, bool *more);
     enum storage_dropped (*drop)(struct storage *, const struct storage_drop *);
+    enum err (*load)(struct storage *, const struct storage_load *, bool *is_behind);
+    void (*set_snapshot)(struct storage *, uint32_t number, bool is_held);
     void (*stats)(struct storage *, struct storage_stats *);
     const char *(*failure)(struct storage *);
     void (*close)(struct storage *);
@@ -178,6 +198,19 @@ MUST_CHECK enum err storage_scan(struct storage *storage, const struct storage_r
  * later commits and syncs fail. */
 MUST_CHECK enum storage_dropped storage_drop(struct storage *storage,
                                              const struct storage_drop *drop);
+/* Add a part to a load, outside any batch. The entries become visible and durable in groups, at the
+ * latest with the last part, and in no order relative to unsynced commits. Older snapshots see them
+ * too. The range must have no key and no deletion, as after STORAGE_DROP_CLEAR, and nothing else
+ * may write to it. Any thread may call this, one at a time for each number.
+ *
+ * Return OK, or ERR_IO if the range is not empty or a file cannot be written. Such an error leaves
+ * the store usable, with any subset of the entries. Set *is_behind if compaction lags so much that
+ * the next part should wait. */
+MUST_CHECK enum err storage_load(struct storage *storage, const struct storage_load *part,
+                                 bool *is_behind);
+/* Take or release a snapshot. It holds the commits so far, and keeps their disk space in use. No
+ * scan of it may be running when it is released. */
+void storage_set_snapshot(struct storage *storage, uint32_t number, bool is_held);
 /* For implementations: return true if a scan of `range` skips the keys that follow `key`, and set
  * `next` to the key at which it continues. */
 bool storage_skips_after(const struct storage_range *range, struct bytes key,

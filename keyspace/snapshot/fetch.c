@@ -13,10 +13,24 @@ static struct snapshot_copy *copy_at(const struct snapshot_fetch *fetch, unsigne
     return &fetch->options.copies->items[index];
 }
 
+/* Return true if the copy is of a joining replica that had no records at its snapshot. A fill may
+ * load later ones, which the store does not hide from the snapshot (storage_load). */
+static bool is_empty_new_replica(const struct snapshot_fetch *fetch, unsigned index)
+{
+    const struct snapshot_sources *sources = fetch->options.sources;
+    const struct snapshot_partition *state =
+        snapshot_sources_state(sources, fetch->options.copies, index);
+    uint16_t member = sources->descriptions[copy_at(fetch, index)->source].member;
+
+    return state->old.count > 0 && replica_set_index(&state->old, member) < 0 &&
+           state->vector.count == 0 && state->stored.count == 0;
+}
+
 static void ask(struct snapshot_fetch *fetch, unsigned index, bool has_digests, struct bytes wanted)
 {
     const struct snapshot_fetch_options *options = &fetch->options;
     struct snapshot_selection selection = options->selection;
+    struct bytes end = is_empty_new_replica(fetch, index) ? options->from : fetch->end;
     struct buf encoded;
 
     selection.has_digests = has_digests;
@@ -25,7 +39,7 @@ static void ask(struct snapshot_fetch *fetch, unsigned index, bool has_digests, 
     snapshot_selection_encode(&selection, &encoded);
     snapshot_call_start(
         options->calls, &fetch->copies[index].call, copy_at(fetch, index)->source,
-        &(struct snapshot_request){SNAPSHOT_SCAN, options->from, fetch->end, buf_bytes(&encoded)},
+        &(struct snapshot_request){SNAPSHOT_SCAN, options->from, end, buf_bytes(&encoded)},
         options->arena);
     buf_release(&encoded);
 }

@@ -5,7 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/refbuf.h"
 #include "base/time_units.h"
+#include "node/env/disk_load.h"
 #include "node/io/ballast.h"
 #include "node/io/memory_budget.h"
 #include "quorum/record/key.h"
@@ -24,6 +26,7 @@ enum {
     LATE_MS = 100,            /* See tries_memory. */
     SAMPLE_MS = 800,          /* A shorter sample could consist of one unlucky sync. */
     PROBE_READ_MS = 10,       /* While reads take so long, a worker tests them. */
+    LOAD_WORKERS = 2,         /* They take no part of DISK_RUNNING_MAX from the reads. */
     OTHER_WORKERS = 3,        /* Of libuv's pool: upkeep.h, trace_file.h and tls_reload.h. */
 };
 
@@ -34,7 +37,7 @@ static const uint64_t COMPACTION_LOG_NS = 60 * NS_PER_SECOND;
 struct disk_task {
     uv_work_t work;
     struct disk *disk;
-    struct list link;   /* In scans_waiting, tasks_waiting or tasks_running. */
+    struct list link;   /* In one of the lists of struct disk. */
     uint64_t queued_ns; /* When the task was started, perhaps only to wait. */
     uint64_t began_ns;  /* When the task entered the thread pool. */
     uv_work_cb on_work;
@@ -49,6 +52,10 @@ struct disk_task {
     bool is_scan;               /* Or a drop. Both can take long on a healthy disk. */
     struct storage_drop drop;
     enum storage_dropped dropped;
+    const struct fill_piece *piece; /* Of a load, in `arena` like its report. */
+    struct refbuf *share;           /* Holds the records of the piece. */
+    const struct fill_report *report;
+    size_t largest_size; /* Of the values in the piece. */
     struct storage_range range;
     struct commit_position position; /* A scan begins once this is written. */
     struct arena arena;
@@ -215,7 +222,7 @@ static void write_commits(struct disk *disk)
     disk->write_ns = uv_hrtime();
     unlock_and_wake(disk);
     if (write.snapshot.number != 0) {
-        rocks_set_snapshot(disk->storage, write.snapshot.number, write.snapshot.is_held);
+        storage_set_snapshot(disk->storage, write.snapshot.number, write.snapshot.is_held);
     } else {
         commit_write_visit(&write, store_change, disk->storage);
         commit_or_die(disk);
@@ -498,6 +505,7 @@ static void task_free(struct disk_task *task)
     for (size_t i = 0; i < task->reads_count; i++) {
         buf_release(&task->reads[i].value);
     }
+    refbuf_release(task->share);
     arena_release(&task->arena);
     mem_free(task);
 }
@@ -710,6 +718,66 @@ void disk_drop(struct disk *disk, const struct storage_drop *drop)
     task_start(task, drop_work, drop_done);
 }
 
+/* --- Loads ------------------------------------------------------------------------------------ */
+
+static void load_work(uv_work_t *work)
+{
+    struct disk_task *task = work->data;
+
+    task->report = disk_load_execute(task->disk->storage, task->piece, &task->arena);
+    for (size_t i = 0; task->report->err == OK && i < task->report->entries_count; i++) {
+        task->largest_size = MAX(task->largest_size, task->report->entries[i].value.size);
+    }
+}
+
+static void run_waiting_loads(struct disk *disk);
+
+static void load_done(uv_work_t *work, int status)
+{
+    struct disk_task *task = work->data;
+    struct disk *disk = task->disk;
+    struct event event = {.type = EVENT_DISK_LOAD, .disk_load = task->report};
+
+    ASSERT(status == 0);
+    disk->tasks_count--;
+    disk->running_loads &= ~(1U << task->piece->number);
+    disk->largest_size = MAX(disk->largest_size, task->largest_size);
+    run_waiting_loads(disk);
+    loop_event(disk->loop, &event);
+    task_free(task);
+}
+
+/* Start the oldest pieces, but one at a time of each load. */
+static void run_waiting_loads(struct disk *disk)
+{
+    LIST_FOR_SAFE (item, after, &disk->loads_waiting) {
+        struct disk_task *task = CONTAINER_OF(item, struct disk_task, link);
+        uint32_t bit = 1U << task->piece->number;
+        if (__builtin_popcount(disk->running_loads) == LOAD_WORKERS) {
+            return;
+        }
+        if ((disk->running_loads & bit) == 0) {
+            disk->running_loads |= bit;
+            list_remove(item);
+            int result = uv_queue_work(&disk->loop->uv, &task->work, load_work, load_done);
+            ASSERT(result == 0);
+        }
+    }
+}
+
+void disk_load(struct disk *disk, const struct effect_disk_load *effect)
+{
+    struct disk_task *task = task_new(disk, SCAN_ARENA_SIZE);
+
+    task->piece = fill_piece_copy(effect->piece, &task->arena);
+    task->share = refbuf_retain(effect->share);
+    disk->tasks_count++;
+    list_push_back(&disk->loads_waiting, &task->link);
+    run_waiting_loads(disk);
+}
+
+/* --- Monitoring ------------------------------------------------------------------------------- */
+
 struct duration_histogram disk_fsyncs(struct disk *disk)
 {
     uv_mutex_lock(&disk->mutex);
@@ -825,7 +893,7 @@ void disk_size_thread_pool(void)
 {
     char threads[16];
 
-    (void)snprintf(threads, sizeof(threads), "%d", DISK_RUNNING_MAX + OTHER_WORKERS);
+    (void)snprintf(threads, sizeof(threads), "%d", DISK_RUNNING_MAX + LOAD_WORKERS + OTHER_WORKERS);
     int result = setenv("UV_THREADPOOL_SIZE", threads, 0 /* overwrite */);
     MAYBE(result != 0);
 }
@@ -860,6 +928,7 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
     disk->options = options;
     disk->value_max = OBJECT_SIZE_MAX;
     list_init(&disk->scans_waiting);
+    list_init(&disk->loads_waiting);
     list_init(&disk->tasks_waiting);
     list_init(&disk->tasks_running);
     wake_init(&disk->wake_loop, &loop->uv, on_progress, disk);

@@ -67,6 +67,8 @@ struct disk {
     bool is_late;                  /* See tries_memory in disk.c. */
     size_t largest_size;           /* Of the records that were written or read. */
     size_t stored_largest_size;    /* The size that the next start will assume. */
+    struct list loads_waiting;     /* The pieces that wait for a worker, the oldest first. */
+    uint32_t running_loads;        /* Bit i: a worker has a piece of load i. */
     size_t first_reads_left;       /* Of DISK_FIRST_READS. */
     uint64_t unsynced_large_bytes; /* Of the large records written since the last sync ended. */
     uint64_t synced;               /* The last commit that the loop knows to be synced. */
@@ -120,6 +122,8 @@ void disk_start_reads(struct disk *disk);
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range);
 /* Delete a range of slots in a worker. EVENT_DISK_DROP follows. */
 void disk_drop(struct disk *disk, const struct storage_drop *drop);
+/* Verify a piece of a fill in a worker, and give it to the store. EVENT_DISK_LOAD follows. */
+void disk_load(struct disk *disk, const struct effect_disk_load *effect);
 /* Take or release a snapshot, in its place among the commits. */
 void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect);
 /* Return the memory of the commits that are not written yet. They will need as much disk space. */
@@ -143,7 +147,7 @@ void disk_check(struct disk *disk, const struct storage_stats *stats);
  * lately, a thread therefore writes and syncs the commit marker again. If the reads have been slow,
  * a worker reads a block. */
 uint64_t disk_watch(struct disk *disk);
-/* Return whether no read, scan or drop is in flight. */
+/* Return whether no read, scan, drop or load is in flight. */
 bool disk_is_idle(const struct disk *disk);
 /* Call disk_detach() and close the libuv handles. */
 void disk_close(struct disk *disk);

@@ -4,6 +4,7 @@
 #include "base/time_units.h"
 #include "config/parse.h"
 #include "config/replica_port.h"
+#include "node/env/disk_load.h"
 #include "node/identity/identity.h"
 #include "node/io/ballast.h"
 #include "node/io/client.h"
@@ -143,6 +144,10 @@ static void execute_disk(struct server *server, const struct effect *effect)
     case EFFECT_DISK_DROP:
         disk_drop(&server->disk, &effect->disk_drop);
         break;
+    case EFFECT_DISK_LOAD:
+        server->unchecked_bytes += effect->disk_load.piece->records.size;
+        disk_load(&server->disk, &effect->disk_load);
+        break;
     case EFFECT_DISK_COMMIT:
         disk_commit(&server->disk, &effect->disk_commit);
         break;
@@ -231,6 +236,7 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_DISK_PUT:
     case EFFECT_DISK_DELETE:
     case EFFECT_DISK_DROP:
+    case EFFECT_DISK_LOAD:
     case EFFECT_DISK_COMMIT:
     case EFFECT_DISK_SNAPSHOT:
     case EFFECT_DISK_COMPACT:
@@ -291,6 +297,7 @@ static const char *work_of_event(enum event_type type)
     case EVENT_DISK_READ:
     case EVENT_DISK_SCAN:
     case EVENT_DISK_DROP:
+    case EVENT_DISK_LOAD:
         return "data from the store";
     case EVENT_DURABLE:
         return "requests that waited for a sync";

@@ -59,6 +59,7 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
     bool is_suspect = pull->unverified != 0;
 
     if (vnode_is_excluded(anti_entropy->vnodes, index) ||
+        handoff_is_joining(anti_entropy->vnodes, index) ||
         (vnode_is_behind(anti_entropy->vnodes, index) && !is_suspect)) {
         return;
     }
@@ -136,12 +137,21 @@ static bool may_pull(struct anti_entropy *anti_entropy)
     return false;
 }
 
+/* Return true unless the vnode is being rebuilt, deleted or filled. A rebuild that has begun with a
+ * fill is an exception, because its dot set describes its records. */
+static bool may_apply_pulls(const struct vnodes *vnodes, uint16_t index)
+{
+    return !vnode_is_filling(vnodes, index) &&
+           (!vnode_is_untrusted(vnodes, index) || vnode_follows_fill(vnodes, index));
+}
+
 /* Return false if the vnode is no replica, or a transfer is copying the whole partition. */
 static bool takes_pulls(const struct anti_entropy *anti_entropy, uint16_t index)
 {
-    return anti_entropy->env->replicas[index].self >= 0 &&
-           !vnode_is_untrusted(anti_entropy->vnodes, index) &&
-           !handoff_is_joining(anti_entropy->vnodes, index);
+    const struct vnodes *vnodes = anti_entropy->vnodes;
+
+    return anti_entropy->env->replicas[index].self >= 0 && may_apply_pulls(vnodes, index) &&
+           (!handoff_is_joining(vnodes, index) || vnode_follows_fill(vnodes, index));
 }
 
 static void set_paused(struct anti_entropy *anti_entropy, struct pull_state *pull, bool is_paused)
@@ -173,7 +183,7 @@ static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_
                                     .vector = anti_entropy->vnodes->partitions[index].vector};
     struct message message = {.type = MESSAGE_PULL, .partition = index, .pull.vector = &vector};
 
-    ASSERT(!vnode_is_untrusted(anti_entropy->vnodes, index));
+    ASSERT(may_apply_pulls(anti_entropy->vnodes, index));
     set_paused(anti_entropy, &anti_entropy->pulls[index], false);
     pull_open(anti_entropy, &anti_entropy->pulls[index]);
     anti_entropy->pulls[index].arrived_ns = 0;
@@ -809,7 +819,7 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
 
     int replica = replica_index(env, response->partition, from);
     if (response->pull_response.vector == NULL || replica < 0 ||
-        vnode_is_untrusted(anti_entropy->vnodes, response->partition) ||
+        !may_apply_pulls(anti_entropy->vnodes, response->partition) ||
         replica_index(env, response->partition, env->options.self) < 0 ||
         omits_unknown_value(partition, response)) {
         return;

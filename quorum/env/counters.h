@@ -331,6 +331,10 @@
         "Incoming partition transfers started.") \
     STORED(transfers_completed, COUNTER, REPAIR, "ringfort_transfers_completed_total", \
         "Incoming partition transfers completed.") \
+    STORED(fills_completed, COUNTER, REPAIR, "ringfort_fills_completed_total", \
+        "Partitions that were copied to this node as sorted files.") \
+    STORED(fills_failed, COUNTER, REPAIR, "ringfort_fills_failed_total", \
+        "Such copies that were given up. The partition is then copied again.") \
     FAMILY(COUNTER, "ringfort_transfer_bytes_total", "Data of partition transfers.") \
     STORED(transfer_bytes_received, COUNTER, REPAIR, "direction=received", \
         "Data of incoming partition transfers.") \

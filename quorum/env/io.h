@@ -13,6 +13,7 @@ struct edit;
 struct edit_input;
 struct message;
 struct feed_event;
+struct fill_piece;
 struct txn_stamp;
 struct txn_view;
 
@@ -103,6 +104,16 @@ struct quorum_io {
     /* Delete the records of a range of slots, outside any batch, or only ask how far that has come
      * (storage_drop). keyspace_on_drop delivers the result, which must precede the next call. */
     void (*drop)(void *context, uint32_t first_slot, uint32_t end_slot, bool only_checks);
+    /* The next three serve fills (transfer/fill.h). If they are NULL, the node takes part in none.
+     *
+     * Verify a piece, and load it into the store; keyspace_on_load delivers the report. */
+    void (*load)(void *context, const struct fill_piece *piece);
+    /* Take or release a snapshot of the closed batches. `number` is below FILLS_MAX. */
+    void (*set_snapshot)(void *context, uint32_t number, bool is_held);
+    /* Like `scan`, in that snapshot. The result has at most one entry, whose key is the last one
+     * that was read, and whose value is a piece. */
+    void (*scan_packed)(void *context, uint64_t id, uint32_t snapshot, struct bytes from,
+                        struct bytes to, uint32_t entries_max, uint32_t bytes_max);
     /* Return the feature level that the cluster has adopted. If NULL, the level is 0. */
     uint8_t (*feature_level)(void *context);
     /* Log a line. */

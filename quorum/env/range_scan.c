@@ -71,6 +71,15 @@ void range_scan_keys(struct env *env, struct scan_waiter waiter, struct scan_ran
              range.bytes_max, true /* skips_pages */);
 }
 
+void range_scan_packed(struct env *env, uint32_t snapshot, struct scan_waiter waiter,
+                       struct scan_range range)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    io->scan_packed(io->context, add_waiter(env, waiter), snapshot, range.from, range.to,
+                    range.entries_max, range.bytes_max);
+}
+
 void range_scan_family(struct env *env, int family, struct scan_waiter waiter,
                        struct scan_range range)
 {

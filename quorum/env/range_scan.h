@@ -42,6 +42,9 @@ struct bytes range_scan_take_unreadable(struct env *env, const struct quorum_sca
 /* Like range_scan, but skip the pages of collections and large strings, except for the first page
  * in each slot. Separate payloads are omitted, so the records need object_decode_metadata. */
 void range_scan_keys(struct env *env, struct scan_waiter waiter, struct scan_range range);
+/* Like range_scan, but read a snapshot, and pack the records into one entry (io.scan_packed). */
+void range_scan_packed(struct env *env, uint32_t snapshot, struct scan_waiter waiter,
+                       struct scan_range range);
 /* Read a range of another family. The bounds are borrowed for the call. */
 void range_scan_family(struct env *env, int family, struct scan_waiter waiter,
                        struct scan_range range);

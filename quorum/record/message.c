@@ -269,6 +269,8 @@ uint64_t message_keys_bytes(const struct message *message)
 
     if (message->type == MESSAGE_CHUNK && message->chunk.digests != NULL) {
         bytes = digests_bytes(message->chunk.digests);
+    } else if (message->type == MESSAGE_CHUNK) {
+        bytes = message->chunk.records.size;
     }
     for (uint32_t i = 0; i < count; i++) {
         bytes += keys[i].key.size;

@@ -50,7 +50,13 @@ enum refuse_reason {
     REFUSE_LATE,
     REFUSE_BLOCKED,    /* The key is locked by a transaction that lacks a quorum: vnode/locks.h. */
     REFUSE_QUEUE_FULL, /* The response to a read did not fit in the send queue. Ask again. */
+    /* The vnode joins, stores nothing yet, and will read the old replicas later: transfer/fill.h.
+     * From feature level 3. */
+    REFUSE_FILLING,
 };
+
+/* Why the receiver of a fill wants no further chunk. */
+enum fill_end { FILL_END_NONE, FILL_END_CLOSED, FILL_END_MISMATCH };
 
 /* What the requests of a MESSAGE_IN_TRANSIT wait for. */
 enum transit_cause {

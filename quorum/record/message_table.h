@@ -146,7 +146,8 @@ STRUCT(message_digests, true,
     FIELD_NUMBER(1, bool, usable)              /* If false, no slot counts as equal. */
     FIELD_CUSTOM(2, dotset, dots, .min = 1)    /* All that the sender has applied or stores. */
     FIELD_LIST(3, message_slot_digest, slots)  /* In ascending order, without the empty ones. */
-    FIELD_NUMBER(4, bool, sends_past_gaps)     /* The sender knows `accepts_gaps`: not in 2.1. */)
+    FIELD_NUMBER(4, bool, sends_past_gaps)     /* The sender knows `accepts_gaps`: not in 2.1. */
+    FIELD_NUMBER(5, bool, offers_fill)         /* It would accept `fill`: from feature level 3. */)
 
 /* The contents of one slot, for scrubbing. */
 STRUCT(message_slot_checksum, true,
@@ -538,7 +539,11 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
     FIELD_NUMBER(9, bool, takes_over)
     /* At an unreadable range, the sender wants a chunk with `has_gap` instead of a refusal. The
      * names of released fields are frozen, and "gap" means an unreadable range in them. */
-    FIELD_NUMBER(10, bool, accepts_gaps))
+    FIELD_NUMBER(10, bool, accepts_gaps)
+    /* If not 0, the request is for `records`, from the snapshot that has this id or is to get it
+     * (transfer/fill_send.h). Only `after`, `store_epoch` and `units_max` apply. */
+    FIELD_NUMBER(11, uint64_t, fill)
+    FIELD_NUMBER(12, enum fill_end, fill_end, .max = FILL_END_MISMATCH) /* 1 closed, 2 mismatch. */)
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
@@ -558,7 +563,9 @@ MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
     /* The sender has an unreadable range, so keys may be missing. `vector` is empty. */
     FIELD_NUMBER(10, bool, has_gap)
     /* From a leaving member: its recent log entries whose dots the request lacked, oldest first. */
-    FIELD_LIST(11, message_logged, logged))
+    FIELD_LIST(11, message_logged, logged)
+    FIELD_BYTES(12, records) /* In place of keys, for a fill: transfer/fill_piece.h. */
+    FIELD_NUMBER(13, uint64_t, checksum) /* For a fill: that of all its records. */)
 
 /* A write of the key, to be stored for an unreachable replica. The response is ACKS, or
  * REFUSE_BUSY if the hint store is full. */

@@ -24,6 +24,14 @@ static bool may_confirm(struct vnodes *vnodes, uint16_t to, const struct message
     return true;
 }
 
+enum refuse_reason replica_write_refusal(const struct vnodes *vnodes, uint16_t partition)
+{
+    if (!vnode_refuses_requests(vnodes, partition)) {
+        return 0;
+    }
+    return vnode_is_excluded(vnodes, partition) ? REFUSE_CATCHING_UP : REFUSE_FILLING;
+}
+
 void replica_refuse_late(struct vnodes *vnodes, uint16_t to, const struct message *refused,
                          uint64_t sequence)
 {

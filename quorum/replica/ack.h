@@ -1,6 +1,8 @@
 /* quorum/replica/ack.h - acknowledges a write to its coordinator once the write is durable. */
 #pragma once
 
+#include "quorum/record/message.h"
+
 #include "base/base.h"
 
 struct message;
@@ -13,3 +15,5 @@ void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked
 /* Like replica_ack, but send REFUSE_LATE in place of the acknowledgement. */
 void replica_refuse_late(struct vnodes *vnodes, uint16_t to, const struct message *refused,
                          uint64_t sequence);
+/* Return why the vnode can store no write now, or 0 if it can. */
+enum refuse_reason replica_write_refusal(const struct vnodes *vnodes, uint16_t partition);

@@ -355,7 +355,7 @@ static enum refuse_reason refusal_of(const struct bulk_writes *writes, uint16_t 
         return REFUSE_NOT_REPLICA;
     }
     if (vnode_refuses_requests(&writes->layer->vnodes, partition)) {
-        return REFUSE_CATCHING_UP; /* Cleanup would delete the keys. */
+        return replica_write_refusal(&writes->layer->vnodes, partition);
     }
     return writes->env->write_stall == WRITE_STALL_STOPPED ? REFUSE_BUSY : 0;
 }

@@ -470,8 +470,9 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         send_refusal(env, from, message, REFUSE_NOT_REPLICA);
         return;
     }
-    if (vnode_refuses_requests(replica->vnodes, message->partition)) {
-        send_refusal(env, from, message, REFUSE_CATCHING_UP); /* Cleanup would delete a write. */
+    enum refuse_reason refusal = replica_write_refusal(replica->vnodes, message->partition);
+    if (refusal != 0 && (message->type != MESSAGE_READ || refusal != REFUSE_FILLING)) {
+        send_refusal(env, from, message, refusal);
         return;
     }
     if (message->type == MESSAGE_READ && vnode_is_excluded(replica->vnodes, message->partition) &&

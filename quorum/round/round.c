@@ -25,6 +25,8 @@ enum {
     PROBE_CHECK_MS = 40, /* The interval of probe_links. */
     /* Half of the time for which a damaged replica passes its writes on (transfer/push.c). */
     RELAYED_RESPONSE_MS = 5000,
+    /* The read_number of a write that is sent after the old replicas have had their quorum. */
+    AFTER_OLD_QUORUM = UINT16_MAX,
 };
 
 _Static_assert((int)QUORUM_REPLICAS_MAX <= (int)ROUND_NOT_REPLICA, "a replica has its own bit");
@@ -500,16 +502,46 @@ static unsigned usable_fallbacks(const struct round *round)
                                    round->write.small);
 }
 
+static struct tally current_need(const struct round *round)
+{
+    if (!is_sloppy(round)) {
+        return round->need;
+    }
+    return sloppy_quorum(round->need, round_ready(round), round->counted, usable_fallbacks(round));
+}
+
 static bool has_quorum(const struct round *round)
 {
     if (round->kind == ROUND_QUERY && round->query.all) {
         return (round->sent & ~round->counted & round_ready(round)) == 0;
     }
-    struct tally need = round->need;
-    if (is_sloppy(round)) {
-        need = sloppy_quorum(need, round_ready(round), round->counted, usable_fallbacks(round));
+    return tally_is_met(current_need(round), round->counted | round_hinted(round));
+}
+
+/* Send the write again to the joining replicas that are being filled, once the old replicas have
+ * their quorum. A second refusal then counts as an acknowledgement (transfer/fill.h).
+ *
+ * For example, a partition moves from n1, n2 and n3 to n2, n3 and n4, and n3 is down. n1 and n2
+ * acknowledge a write, and only then is n4 asked again. If it is still being filled, its join will
+ * later read n1 or n2, and find the write there. Otherwise it now stores the write. The first
+ * refusal proves nothing, because the join may have read the old replicas before they had it. */
+static void ask_filling_again(struct round *round)
+{
+    struct tally old = current_need(round);
+
+    old.needed[0] = 0;
+    if (!tally_is_met(old, round->counted | round_hinted(round)) &&
+        !MUTANT(fill_counts_early_refusal)) {
+        return;
     }
-    return tally_is_met(need, round->counted | round_hinted(round));
+    for (unsigned i = 0; i < round->replicas_count; i++) {
+        if (mask_has(round->filling & ~round->counted, i)) {
+            struct message message = *first_form(round, i);
+            message.read_number = AFTER_OLD_QUORUM;
+            send_to_replica(round, i, &message);
+        }
+    }
+    round->filling = 0;
 }
 
 /* Return true if the replicas that have responded or still can would form `need`. */
@@ -528,7 +560,13 @@ static bool can_reach(const struct round *round, struct tally need)
 /* Tell the owner, and return true, if the round has just got its quorum. */
 static bool complete_if_met(struct round *round)
 {
-    if (!is_running(round) || !has_quorum(round)) {
+    if (!is_running(round)) {
+        return false;
+    }
+    if (!has_quorum(round)) {
+        if (round->filling != 0) {
+            ask_filling_again(round);
+        }
         return false;
     }
     struct tracer *tracer = &round->rounds->env->tracer;
@@ -666,7 +704,7 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
     round->kind = kind;
     round->need = need;
     round->complete = round->wakes_owner = false;
-    round->sent = round->counted = round->failed = round->excluded = 0;
+    round->sent = round->counted = round->failed = round->excluded = round->filling = 0;
     round->hedge_ns = round->preferred_until_ns = round->probe_ns = UINT64_MAX;
     if (round->options.relay_reaches != 0) {
         round->relayed_since_ns = round->rounds->env->now.ns;
@@ -842,9 +880,16 @@ static bool is_unskippable(const struct round *round)
             (move->has_first_set && tally_is_met(move->blocking, round->counted)));
 }
 
-static void on_write_refused(struct round *round, unsigned replica, enum refuse_reason reason)
+static void on_write_refused(struct round *round, unsigned replica, const struct message *refusal)
 {
-    if (reason == REFUSE_VALUE) {
+    enum refuse_reason reason = refusal->refusal.reason;
+
+    if (reason == REFUSE_FILLING && refusal->read_number == AFTER_OLD_QUORUM) {
+        count(round, replica);
+    } else if (reason == REFUSE_FILLING && round->need.sets[1] != 0) {
+        mask_add(&round->filling, replica);
+        ask_filling_again(round);
+    } else if (reason == REFUSE_VALUE) {
         send_to_replica(round, replica, round->write.message);
     } else if (reason == REFUSE_LATE && !round->write.ordered) {
         count(round, replica);
@@ -911,8 +956,9 @@ static void on_response(struct pending_request *pending, uint16_t from,
     if (round->kind == ROUND_WRITE) {
         if (message->type == MESSAGE_ACKS) {
             count(round, replica);
-        } else if (is_refusal(message) && message->read_number == 0 && !round->complete) {
-            on_write_refused(round, replica, message->refusal.reason);
+        } else if (is_refusal(message) && !round->complete &&
+                   (message->read_number == 0 || message->read_number == AFTER_OLD_QUORUM)) {
+            on_write_refused(round, replica, message);
         }
     } else if (mask_has(round->counted | round->excluded, replica)) {
         return;
@@ -1296,7 +1342,7 @@ static void on_epoch(struct pending_request *pending, uint16_t partition,
     take_placement(round);
     round->need = round->w;
     round->counted = tally_translate(round->counted, before, now);
-    round->sent = round->failed = 0;
+    round->sent = round->failed = round->filling = 0;
     if (round->sloppy != NULL) {
         sloppy_on_epoch(round->sloppy, before);
     }

@@ -169,6 +169,8 @@ struct round {
     uint32_t counted;  /* The response or acknowledgement counts. */
     uint32_t failed;   /* The replica has refused, or was lost before it responded. */
     uint32_t excluded; /* The failure is final. */
+    uint32_t
+        filling; /* It has refused a write with REFUSE_FILLING, and is yet to be asked again. */
     /* These times are UINT64_MAX if there is none. */
     uint64_t hedge_ns, preferred_until_ns, probe_ns;
     bool wakes_owner; /* The timer was last set by round_wake_at. */

@@ -99,6 +99,12 @@ static bool restores_dots(const struct transfer *transfer)
     return transfer->data_loss.merges_all && transfer->data_loss.earlier_dots.count > 0;
 }
 
+static bool may_fill(const struct transfer *transfer)
+{
+    return is_usual_case(transfer) &&
+           placement_has_other_copy(transfer->all->env, transfer->partition);
+}
+
 static unsigned sources_needed(const struct transfer *transfer)
 {
     if (transfer->data_loss.merges_all) {
@@ -250,6 +256,7 @@ const struct transfer_kind KIND_DATA_LOSS = {
     .release = release,
     .save = save,
     .recover = recover,
+    .may_fill = may_fill,
     .sources = sources_authoritative,
     .sources_needed = sources_needed,
     .score = score,
@@ -357,6 +364,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
         }
         if (replica) {
             transfer_begin(transfers, (uint16_t)p, &KIND_DATA_LOSS);
+            fill_begin_if_empty(transfers, (uint16_t)p);
         }
     }
     /* The next start would put the dots of old log segments back into the dot sets, so all segments

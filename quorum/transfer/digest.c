@@ -11,6 +11,7 @@
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/membership/feature_level.h"
 
 enum {
     /* Equal slots next to a differing one are copied too if they hold less than this fraction of a
@@ -40,6 +41,20 @@ static struct dotset known_dots(const struct vnode *vnode, struct arena *arena)
     return copy;
 }
 
+bool digest_offers_fill(const struct vnode_layer *layer, uint16_t partition)
+{
+    const struct env *env = layer->env;
+    const struct transfer_progress *transfer = layer->vnodes.partitions[partition].transfer;
+
+    return env->options.io.scan_packed != NULL && env_feature_level(env) >= FEATURE_LEVEL_2_3 &&
+           digests_are_usable(layer) && health_is_intact(&layer->health, partition) &&
+           !summary_has_unreliable(&layer->summary, partition) &&
+           !vnode_is_catching_up(&layer->vnodes, partition) &&
+           !vnode_is_filling(&layer->vnodes, partition) &&
+           (transfer == NULL || transfer->position->cursor.size == 0) &&
+           sweep_schedule_is_swept(&layer->schedule, partition);
+}
+
 const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t partition,
                                           uint32_t first)
 {
@@ -58,6 +73,7 @@ const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t pa
         ARENA_ARRAY(&env->step, struct message_slot_digest, end - first);
     list->slots = slots;
     list->sends_past_gaps = true;
+    list->offers_fill = digest_offers_fill(layer, partition);
     list->dots = known_dots(&layer->vnodes.partitions[partition], &env->step);
     for (uint32_t slot = first; slot < end; slot++) {
         uint64_t digest = summary_slot_digest(&layer->summary, slot);
@@ -139,9 +155,8 @@ struct slot_difference digest_compare(const struct vnode_layer *layer,
         return all;
     }
     bool usable = list->usable && may_skip(layer, comparison);
-    /* Only the copy of a leaving member is skipped by its dots. From any other sender, the vnode
-     * may need records whose dots it has already, such as tombstones. */
-    if (usable && comparison->sender_is_leaving && dotset_covers(&vnode->vector, &list->dots)) {
+    /* In general, the vnode may need records whose dots it has already, such as tombstones. */
+    if (usable && comparison->skips_by_dots && dotset_covers(&vnode->vector, &list->dots)) {
         return (struct slot_difference){all.end, all.end, 0};
     }
     return compare_slots(layer, all, list, usable, comparison->is_exact);

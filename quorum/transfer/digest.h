@@ -15,7 +15,8 @@
  *
  * A leaving member receives no more writes, so its slots soon differ from those of the replicas,
  * although it has nothing new. A replica therefore skips all of them if it has applied every dot
- * that the member has applied or stores.
+ * that the member has applied or stores. The same holds for any sender after a fill: the vnode is
+ * then the copy of one replica, and has no version that a tombstone of another would have to hide.
  *
  * A sender that cannot rely on its digests clears `usable` in the list, or gives single slots
  * DIGEST_UNKNOWN. Those slots never count as equal. */
@@ -33,7 +34,7 @@ struct digest_comparison {
     /* Normally a few equal slots between differing ones are copied too, which saves requests. After
      * a scan has failed, they are not, because they may be the unreadable ones. */
     bool is_exact;
-    bool sender_is_leaving; /* The sender is a leaving member. */
+    bool skips_by_dots; /* The sender is a leaving member, or the vnode has been filled. */
 };
 
 /* The result of a comparison. The slots before `first` are equal. */
@@ -42,6 +43,10 @@ struct slot_difference {
     uint64_t cost;       /* Of all differing slots, including those after `end`. */
 };
 
+/* Return true if this node's copy of a partition may be the source of a fill (fill.h). It must be
+ * intact, have reliable checksums, and be described by its dot set. It must also have no flushed
+ * records, which the receiver would count as keys. */
+bool digest_offers_fill(const struct vnode_layer *layer, uint16_t partition);
 /* Return the list for this node's copy of a partition, from slot `first` on, in the step's
  * arena. */
 const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t partition,

@@ -62,6 +62,12 @@ void estimate_on_progress(struct transfers *transfers, uint64_t cost)
     measures->progress_ns = now_ns;
 }
 
+static bool is_at_first_copy(const struct transfer *transfer)
+{
+    return transfer->sources.merged_count == 0 &&
+           !receiver_position(transfer->receiver)->follows_fill;
+}
+
 void estimate_on_comparison(struct transfers *transfers, struct transfer *transfer, uint64_t cost)
 {
     struct transfer_measures *measures = &transfers->report.measures;
@@ -70,7 +76,7 @@ void estimate_on_comparison(struct transfers *transfers, struct transfer *transf
     if (receiver_has_compared(transfer->receiver) || transfer->kind->size == TRANSFER_SIZE_SMALL) {
         return;
     }
-    if (transfer->sources.merged_count == 0) {
+    if (is_at_first_copy(transfer)) {
         transfer->first_cost = cost;
         measures->first_cost += cost;
         measures->first_count++;
@@ -97,9 +103,9 @@ static double cost_left(const struct transfers *transfers, uint32_t *count)
             continue;
         }
         (*count)++;
-        bool is_first = transfer->sources.merged_count == 0;
-        if (receiver_has_compared(transfer->receiver)) {
-            cost += (double)receiver_cost_left(transfer->receiver);
+        bool is_first = is_at_first_copy(transfer);
+        if (receiver_has_compared(transfer->receiver) || transfer->fill_cost_left > 0) {
+            cost += (double)(receiver_cost_left(transfer->receiver) + transfer->fill_cost_left);
             cost += is_first ? later * (double)transfer->first_cost : 0;
         } else if (is_first && transfer->kind->size == TRANSFER_SIZE_AVERAGE) {
             uncompared++;

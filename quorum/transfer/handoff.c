@@ -21,6 +21,7 @@
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/membership/feature_level.h"
 
 /* ---- Joining ---- */
 
@@ -36,6 +37,14 @@ static bool join_has_disk_space(const struct transfer *transfer)
     return disk_space_here(transfer->all->env, false /* may use the reserve */);
 }
 
+/* An old replica joins too when N, R or W changes, but is not empty. Coordinators know
+ * REFUSE_FILLING from feature level 3 on. */
+static bool join_may_fill(const struct transfer *transfer)
+{
+    return handoff_is_joining(transfer->all->vnodes, transfer->partition) &&
+           env_feature_level(transfer->all->env) >= FEATURE_LEVEL_2_3;
+}
+
 bool handoff_is_in_joint_epoch(const struct transfer *transfer)
 {
     return transfer->all->env->replica_sets[transfer->partition].old.count > 0;
@@ -47,6 +56,7 @@ const struct transfer_kind KIND_JOIN = {
     .reason = TRANSFER_JOINING,
     .effects = {.counts_toward_quorum = true},
     .is_handoff = true,
+    .may_fill = join_may_fill,
     .sources = sources_authoritative,
     .sources_needed = join_sources_needed,
     .score = sources_score_copy,
@@ -171,6 +181,7 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
         }
     } else if (handoff_must_join(transfers->vnodes, partition)) {
         transfer_begin(transfers, partition, &KIND_JOIN);
+        fill_begin_if_empty(transfers, partition);
         estimate_on_join(transfers);
     } else if (handoff_must_drain(transfers->vnodes, partition)) {
         transfer_begin(transfers, partition, &KIND_DRAIN);
@@ -232,6 +243,7 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
     if (lost_handoff_state(transfers, index, &before)) {
         transfer_reset_vnode(transfers, index);
         transfer_begin(transfers, index, &KIND_DATA_LOSS);
+        fill_begin_if_empty(transfers, index);
     }
     vnodes_notify_replicas(transfers->vnodes, index);
     health_on_replicas(transfers->health, index);

@@ -60,6 +60,8 @@ struct transfer_kind {
     /* -- The work. By default a transfer merges the copies of other members, as the following
      * groups describe. A kind that does something else sets `step`. */
 
+    /* Return true if the transfer may begin with a fill (fill.h), should the vnode be empty. */
+    bool (*may_fill)(const struct transfer *transfer);
     /* Do the next piece of work, and add what has begun to `in_flight`. The function may free the
      * transfer, and must end it eventually. */
     void (*step)(struct transfer *transfer, struct transfers_in_flight *in_flight);

@@ -23,6 +23,7 @@
 
 enum {
     REQUEST_TIMEOUT_MS = 10000, /* Long, because a throttled sender responds late. */
+    PULLS_STALLED_MS = 10000,   /* After a fill, pulls without progress are awaited so long. */
     UNREADABLE_MS = 1000,       /* The delay of a retry after a local read error. */
     /* The vnode can have far more keys in the range of a chunk than the sender. The local scan
      * reads at most this many times the keys of a chunk, and this many bytes. If it stops early,
@@ -92,6 +93,9 @@ struct receiver {
     /* The result of the last comparison with the sender (digest.h). */
     uint32_t slot_end;  /* The keys before this slot must be copied; 0: there was no comparison. */
     uint64_t cost_left; /* Of the differing slots. */
+
+    /* After a fill: how many of the sender's dots the vnode lacks, and when that last changed. */
+    uint64_t missing_count, pulled_ns;
 
     /* The following fields matter only if a store has a corrupt file. */
     struct dotset sender_dots; /* The dot set in the sender's first response. */
@@ -648,7 +652,7 @@ static void skip_equal(struct receiver *receiver, const struct message_chunk *re
         .cursor = buf_bytes(&receiver->position.cursor),
         .copies_all = receiver->rules.rewrites_all,
         .is_exact = receiver->is_exact,
-        .sender_is_leaving = receiver->rules.sender_is_leaving,
+        .skips_by_dots = receiver->rules.sender_is_leaving || receiver->position.follows_fill,
     };
     struct slot_difference difference =
         digest_compare(receiver->layer, &comparison, response->digests);
@@ -1033,6 +1037,32 @@ static void begin_merge(struct receiver *receiver)
     scan_own(receiver);
 }
 
+/* A filled vnode lacks the writes that were made during the fill, so nearly all of its slots differ
+ * from the sender's. Pulls supply those writes at a far lower cost than a merge. Return true if the
+ * response with `digests` must wait for them.
+ *
+ * The pulls can fail, for example if a dot log has been truncated. The receiver then drops the
+ * response, which is outdated, and compares anew as if there had been no fill. */
+static bool awaits_pulls(struct receiver *receiver, const struct message_digests *digests)
+{
+    const struct vnode *vnode = &receiver->vnodes->partitions[receiver->partition];
+    uint64_t now_ns = receiver->env->now.ns;
+
+    if (!receiver->position.follows_fill || digests == NULL || !digests->usable) {
+        return false;
+    }
+    uint64_t missing_count = dotset_missing_count(&digests->dots, &vnode->vector);
+    if (missing_count != receiver->missing_count) {
+        receiver->missing_count = missing_count;
+        receiver->pulled_ns = now_ns;
+    }
+    if (missing_count > 0 && now_ns - receiver->pulled_ns >= PULLS_STALLED_MS * NS_PER_MS) {
+        receiver->position.follows_fill = false;
+        release_request(receiver);
+    }
+    return missing_count > 0;
+}
+
 /* Act on the response that has arrived, now that no chunk is being merged. */
 static void take_response(struct receiver *receiver)
 {
@@ -1044,6 +1074,8 @@ static void take_response(struct receiver *receiver)
         release_request(receiver);
         receiver->retry = false;
         transfer_schedule_by(receiver->schedule, 0);
+    } else if (awaits_pulls(receiver, request->response->digests)) {
+        return; /* The owner polls. */
     } else if (!store_range_tombstones(receiver, request->response)) {
         transfer_schedule_after_sync(receiver->schedule);
     } else if (!request->for_digests) {
@@ -1252,6 +1284,13 @@ void receiver_set_sender(struct receiver *receiver, uint16_t sender)
     if (!MUTANT(new_sender_resumes)) {
         rewind_position(receiver);
     }
+}
+
+void receiver_on_filled(struct receiver *receiver)
+{
+    ASSERT(receiver->sender == QUORUM_MEMBER_NONE);
+    receiver->position.follows_fill = true;
+    receiver->has_gained_dots = true;
 }
 
 void receiver_restart(struct receiver *receiver)

@@ -129,6 +129,9 @@ void receiver_recover(struct receiver *receiver, uint16_t sender, struct bytes c
 /* Change the sender, possibly to QUORUM_MEMBER_NONE, and return to the first key. No chunk may be
  * in the middle of its merge. */
 void receiver_set_sender(struct receiver *receiver, uint16_t sender);
+/* Record that a fill has given the vnode the copy and the dots of one source. A sender then counts
+ * without a merge once pulls have supplied the dots that it lists. */
+void receiver_on_filled(struct receiver *receiver);
 /* Abandon the work in progress, and return to the first key, without a sender. */
 void receiver_restart(struct receiver *receiver);
 

@@ -241,7 +241,7 @@ enum {
     WARN_INTERVAL_MS = 60000,
     JOBS_MAX = 256,            /* Further requests are refused with REFUSE_BUSY. */
     SCANS_MAX = 2,             /* The concurrent scans. */
-    FILL_MS = 5,               /* The interval at which tokens are added while a request waits. */
+    TOKENS_MS = 5,             /* The interval at which tokens are added while a request waits. */
     CHUNKS_PER_SECOND_MIN = 8, /* A low rate limit makes chunks smaller rather than rarer. */
 };
 
@@ -376,7 +376,8 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
      * lost version look deleted. */
     bool sends_remains =
         request->chunk_request.recovering && vnode_has_lost_data(transfers->vnodes, partition);
-    bool refuses = vnode_is_untrusted(transfers->vnodes, partition) && !sends_remains;
+    bool refuses = (vnode_is_untrusted(transfers->vnodes, partition) && !sends_remains) ||
+                   store_is_hidden(transfers->store, partition);
     transfer_note_waiting(transfers, partition, (unsigned)replica, refuses);
     if (refuses) {
         refuse(transfers, from, partition, request->request, REFUSE_CATCHING_UP);
@@ -457,7 +458,7 @@ static void job_prepare(const struct transfers *transfers, struct send_job *job)
 }
 
 /* Add the tokens for the time since the last call. */
-static void fill_tokens(struct transfers *transfers)
+static void add_tokens(struct transfers *transfers)
 {
     struct env *env = transfers->env;
     uint64_t rate = env->config->transfer_bytes_per_second;
@@ -470,6 +471,35 @@ static void fill_tokens(struct transfers *transfers)
         transfers->sender.tokens + (int64_t)(rate / 1000 * (elapsed_ns / 1000) / 1000), tokens_max);
 }
 
+bool transfer_send_begin_scan(struct transfers *transfers, uint64_t *retry_ns)
+{
+    add_tokens(transfers);
+    if (transfers->sender.tokens <= 0) {
+        *retry_ns = transfers->env->now.ns + TOKENS_MS * NS_PER_MS;
+        return false;
+    }
+    if (!throttle_permits(transfers->env, &transfers->sender.stream, retry_ns)) {
+        return false;
+    }
+    throttle_begin(transfers->env, &transfers->sender.stream);
+    return true;
+}
+
+uint32_t transfer_send_bytes_max(const struct transfers *transfers, uint32_t bytes_max)
+{
+    uint64_t share = transfers->env->config->transfer_bytes_per_second / CHUNKS_PER_SECOND_MIN;
+
+    return (uint32_t)MIN(share + 1, (uint64_t)bytes_max);
+}
+
+void transfer_send_charge(struct transfers *transfers, uint64_t bytes, uint64_t units)
+{
+    transfers->sender.tokens -= (int64_t)bytes;
+    throttle_end(&transfers->sender.stream, units);
+    transfers->env->stats.transfer_batches_sent++;
+    transfers->env->stats.transfer_bytes_sent += bytes;
+}
+
 uint64_t transfer_send_at_ns(const struct transfers *transfers)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
@@ -477,7 +507,7 @@ uint64_t transfer_send_at_ns(const struct transfers *transfers)
             !transfers->sender.jobs[i].awaits_locks) {
             return transfers->sender.retry_ns > transfers->sender.filled_ns
                        ? transfers->sender.retry_ns
-                       : transfers->sender.filled_ns + FILL_MS * NS_PER_MS;
+                       : transfers->sender.filled_ns + TOKENS_MS * NS_PER_MS;
         }
     }
     return UINT64_MAX;
@@ -751,10 +781,7 @@ static void job_send(struct transfers *transfers, struct send_job *job,
         job->check = NULL;
         check_remove(transfers, job->member, job->partition);
     }
-    transfers->sender.tokens -= (int64_t)bytes;
-    throttle_end(&transfers->sender.stream, chunk.chunk.keys_count + bytes / 1024);
-    transfers->env->stats.transfer_batches_sent++;
-    transfers->env->stats.transfer_bytes_sent += bytes;
+    transfer_send_charge(transfers, bytes, chunk.chunk.keys_count + bytes / 1024);
     /* The scan may have seen writes that are not durable yet. */
     job_send_when_durable(transfers, job, &chunk);
 }
@@ -858,7 +885,6 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
 static void job_scan(struct transfers *transfers, struct send_job *job)
 {
     struct env *env = transfers->env;
-    uint64_t share = env->config->transfer_bytes_per_second / CHUNKS_PER_SECOND_MIN;
     uint32_t slot_end = reads_ahead(job) ? job->check->ahead_end : job->slot_end;
     struct scan_range range =
         transfer_range(transfers->env, job->partition, buf_bytes(&job->from), slot_end);
@@ -872,7 +898,7 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
         range.from = buf_bytes(&job->check->recount.next_key);
     }
     transfer_limit_range(transfers->env, &range, job->units_max,
-                         (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES));
+                         transfer_send_bytes_max(transfers, TRANSFER_CHUNK_BYTES));
     range.entries_max++; /* One more key shows whether the last slot ends. */
     range_scan_to_unreadable(
         env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id}, range);
@@ -905,15 +931,12 @@ static void start_scans(struct transfers *transfers)
     }
     for (size_t i = 0; i < transfers->sender.jobs_count && scans < SCANS_MAX; i++) {
         struct send_job *job = &transfers->sender.jobs[i];
-        if (job->scan_id != 0 || job->suspended || job->awaits_locks ||
-            transfers->sender.tokens <= 0) {
+        if (job->scan_id != 0 || job->suspended || job->awaits_locks) {
             continue;
         }
-        if (!throttle_permits(transfers->env, &transfers->sender.stream,
-                              &transfers->sender.retry_ns)) {
+        if (!transfer_send_begin_scan(transfers, &transfers->sender.retry_ns)) {
             return;
         }
-        throttle_begin(transfers->env, &transfers->sender.stream);
         job_prepare(transfers, job);
         job_scan(transfers, job);
         scans++;
@@ -925,7 +948,7 @@ void transfer_send_step(struct transfers *transfers)
     if (transfers->sender.jobs_count == 0) {
         return;
     }
-    fill_tokens(transfers);
+    add_tokens(transfers);
     answer_comparisons(transfers);
     start_scans(transfers);
     wake(transfers);

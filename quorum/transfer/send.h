@@ -26,6 +26,13 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                               const struct message *request);
 /* Start the scans of queued requests, as far as the rate limit and the throttle allow. */
 void transfer_send_step(struct transfers *transfers);
+/* Return true if the rate limit and the throttle allow a scan for a chunk now, and count it as
+ * begun. Otherwise set `retry_ns` to the time at which to ask again. */
+bool transfer_send_begin_scan(struct transfers *transfers, uint64_t *retry_ns);
+/* Return the bytes that one chunk should have under the rate limit, at most `bytes_max`. */
+uint32_t transfer_send_bytes_max(const struct transfers *transfers, uint32_t bytes_max);
+/* Account for a chunk of `bytes`, which was `units` of work (env/throttle.h). */
+void transfer_send_charge(struct transfers *transfers, uint64_t bytes, uint64_t units);
 /* Suspend the requests of a suspect member, and resume them when it is live. They are dropped if
  * the member is down or has a `fresh` connection, over which it repeats them. */
 void transfer_send_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);

@@ -70,6 +70,7 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     ASSERT(*count_of(transfers, transfer->kind) > 0);
     transfers->by_partition[transfer->partition] = NULL;
     vnode_set_transfer(transfers->vnodes, transfer->partition, NULL);
+    fill_on_transfer_end(transfers, transfer->partition);
     receiver_free(transfer->receiver);
     sources_forget_unreadable(transfers, transfer);
     if (transfer->kind->release != NULL) {
@@ -240,6 +241,7 @@ void transfer_restart(struct transfer *transfer)
 void transfer_reset_vnode(struct transfers *transfers, uint16_t index)
 {
     transfer_send_on_reset(transfers, index);
+    fill_send_on_reset(transfers, index);
     vnode_reset(transfers->vnodes, index);
 }
 

@@ -36,6 +36,9 @@
  *                 it: they run steps 2 to 7 with n1 as the only source, and confirm that to n1.
  * 11. cleanup.c   When all three have confirmed, n1 deletes its copy (vnode/drop.h).
  *
+ * If n4 has nothing of the partition, as is usual, a *fill* (fill.h) comes before step 4. It copies
+ * one source as sorted files, so that steps 5 to 8 find nothing left to merge.
+ *
  * Steps 2 to 9 are the same for the catch-ups and the rebuilds, with other rows. Of the remaining
  * files, cursor.c computes positions among the keys, schedule.c times the steps, estimate.c
  * predicts the remaining time, and store_epoch.c tells the cluster that a member has lost data.
@@ -57,6 +60,8 @@
 #include "quorum/transfer/catch_up.h"
 #include "quorum/transfer/data_loss.h"
 #include "quorum/transfer/estimate.h"
+#include "quorum/transfer/fill.h"
+#include "quorum/transfer/fill_send.h"
 #include "quorum/transfer/kind.h"
 #include "quorum/transfer/push.h"
 #include "quorum/transfer/rebuild.h"
@@ -95,6 +100,9 @@ struct transfer {
      * 0 until the transfer has enough sources. */
     uint64_t lock_serial;
     uint64_t first_cost; /* For estimate.c: the amount of data that differed at the first source. */
+    /* fill.c writes these two. The first is the cost that the fill has yet to copy, and at least 1
+     * until it ends. The second is like `lock_serial`, for fill_has_left_locks. */
+    uint64_t fill_cost_left, fill_lock_serial;
 
     /* The state of each kind, which belongs to its module. That of the other kinds is all zeros. */
     struct catch_up_state catch_up;
@@ -133,11 +141,13 @@ struct transfers {
     uint32_t blocked_count;         /* The transfers for which transfer_is_blocked is true. */
     bool paused;                    /* An operator has paused the joins and drains. */
     uint32_t rebuild_epoch;         /* See save_rebuild_epoch in data_loss.c; 0: unknown. */
+    struct fills fills;
     struct transfer_schedule schedule;
     struct transfer_report report;
 
     /* Sending. */
     struct transfer_sender sender;
+    struct fill_sender fill_sender;
 
     struct throttle_stream comparisons, receives;
     struct timer timer; /* For the sender and `schedule`. */

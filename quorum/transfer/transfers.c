@@ -213,6 +213,8 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
     transfers->by_partition = mem_alloc_zero(transfers->env->options.partitions_count,
                                              sizeof(transfers->by_partition[0]));
     map_init(&transfers->sender.checks);
+    fills_init(transfers);
+    fill_send_init(transfers);
     transfers->timer =
         (struct timer){.fire = on_timer, .context = transfers, .rank = TIMER_RANK_TRANSFERS};
     transfer_schedule_init(&transfers->schedule, transfers->env, &transfers->timer);
@@ -225,6 +227,7 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
 
 void transfers_release(struct transfers *transfers)
 {
+    fills_release(transfers);
     for (uint32_t i = 0; i < transfers->env->options.partitions_count; i++) {
         if (transfers->by_partition[i] != NULL) {
             transfer_free(transfers, transfers->by_partition[i]);
@@ -232,6 +235,8 @@ void transfers_release(struct transfers *transfers)
     }
     ASSERT(transfers->catching_up_count + transfers->moving_count == 0);
     transfer_send_release(transfers);
+    fill_send_release(transfers);
+    mem_free(transfers->fills.by_partition);
     mem_free(transfers->by_partition);
 }
 
@@ -301,7 +306,7 @@ static void transfer_step(struct transfers *transfers, struct transfer *transfer
         transfer_schedule_after_sync(&transfers->schedule);
     } else if (transfer->kind->step != NULL) {
         transfer->kind->step(transfer, in_flight);
-    } else if (receiver_step(transfer->receiver)) {
+    } else if (!fill_has_left_locks(transfer) && receiver_step(transfer->receiver)) {
         end_or_request(transfers, transfer, in_flight);
     }
 }
@@ -321,22 +326,31 @@ static void step_all(struct transfers *transfers)
             transfer->kind->count_in_flight(transfer, &in_flight);
         }
         enum receiver_activity activity = receiver_activity(transfer->receiver);
-        in_flight.comparisons += activity == RECEIVER_COMPARING;
+        in_flight.comparisons +=
+            activity == RECEIVER_COMPARING || fill_is_comparing(transfers, (uint16_t)p);
         in_flight.copies += activity == RECEIVER_COPYING;
     }
     for (uint32_t p = 0; p < partitions; p++) {
-        if (transfers->by_partition[p] != NULL) {
-            transfer_step(transfers, transfers->by_partition[p], &in_flight);
+        struct transfer *transfer = transfers->by_partition[p];
+        if (vnode_is_filling(transfers->vnodes, (uint16_t)p)) {
+            fill_step(transfers, (uint16_t)p, transfer != NULL && may_request(transfer),
+                      &in_flight.comparisons, COMPARISONS_MAX);
+        } else if (transfer != NULL) {
+            transfer_step(transfers, transfer, &in_flight);
         }
     }
+}
+
+static bool is_receiving(const struct transfers *transfers)
+{
+    return transfers->catching_up_count + transfers->moving_count + transfers->fills.count > 0;
 }
 
 static uint64_t work_at_ns(const struct transfers *transfers)
 {
     uint64_t at_ns = transfer_send_at_ns(transfers);
 
-    if (transfers->catching_up_count + transfers->moving_count > 0 ||
-        estimate_is_active(transfers)) {
+    if (is_receiving(transfers) || estimate_is_active(transfers)) {
         at_ns = MIN(at_ns, transfers->schedule.at_ns);
     }
     return at_ns;
@@ -349,7 +363,7 @@ static void run_due(struct transfers *transfers)
     if (!transfer_schedule_begin_step(&transfers->schedule)) {
         return;
     }
-    if (transfers->catching_up_count + transfers->moving_count > 0) {
+    if (is_receiving(transfers)) {
         step_all(transfers);
     }
     estimate_update(transfers);
@@ -368,6 +382,8 @@ void transfers_on_chunk_request(struct transfers *transfers, uint16_t from,
 {
     if (request->chunk_request.drained) {
         handoff_on_confirmation(transfers, from, request->partition);
+    } else if (request->chunk_request.fill != 0) {
+        fill_send_on_request(transfers, from, request);
     } else {
         transfer_send_on_request(transfers, from, request);
     }

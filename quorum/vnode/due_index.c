@@ -1,12 +1,15 @@
 /* quorum/vnode/due_index.c - the due index: the records that need a visit, on disk and by time. */
 #include "quorum/vnode/due_index.h"
 
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/group_commit.h"
+#include "quorum/vnode/vnodes.h"
 
 enum {
     SCAN_BYTES_MAX = 1024 * 1024,
@@ -17,11 +20,14 @@ enum {
     LOOKAHEAD_MIN_MS = 1000,
 };
 
-void due_index_init(struct due_index *index, struct group_commit *commit)
+void due_index_init(struct due_index *index, const struct vnodes *vnodes)
 {
+    struct group_commit *commit = vnodes->commit;
+
     *index = (struct due_index){
         .env = commit->env,
         .commit = commit,
+        .vnodes = vnodes,
         .queues_count = DUE_TOMBSTONES + commit->env->options.partitions_count,
     };
     index->queues = mem_alloc(index->queues_count * sizeof(index->queues[0]));
@@ -248,6 +254,23 @@ static void count_down(struct due_reader *reader)
          (struct scan_waiter){on_next_found, reader, 0});
 }
 
+/* A fill adds the entries of its records while those still read as absent, so a visit would drop
+ * them. Move such an entry beyond the scan, and return true. */
+static bool postpone(const struct due_reader *reader, struct due_entry entry)
+{
+    enum { POSTPONED_MS = 1000 };
+    struct due_index *index = reader->index;
+
+    if (reader->queue > DUE_FIELDS || MUTANT(fill_loses_due_entries) ||
+        !vnode_is_filling(index->vnodes, partition_of_key(index->env, entry.key))) {
+        return false;
+    }
+    due_index_remove(index, entry);
+    entry.time = MIN(reader->end + POSTPONED_MS, DUE_TIME_MAX);
+    due_index_add(index, entry);
+    return true;
+}
+
 static void on_scan(void *context, uint64_t id, enum err err, const struct quorum_scanned *entries,
                     size_t count, bool more)
 {
@@ -267,9 +290,11 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
         if (due_index_decode(entries[i].key, &entry)) {
             last = entry;
             queue->active_ns = index->env->now.ns;
-            reader->pending++;
-            index->env->stats.due_entries_read++;
-            reader->on_entry(reader->context, &entry);
+            if (!postpone(reader, entry)) {
+                reader->pending++;
+                index->env->stats.due_entries_read++;
+                reader->on_entry(reader->context, &entry);
+            }
         } else {
             group_commit_put(index->commit, QUORUM_FAMILY_DUE, entries[i].key, NULL);
         }

@@ -19,6 +19,7 @@
 
 struct env;
 struct group_commit;
+struct vnodes;
 
 enum due_queue_id {
     DUE_EXPIRY, /* A version expires. The time is its expiry time in Unix ms. */
@@ -55,6 +56,7 @@ struct due_queue {
 struct due_index {
     struct env *env;
     struct group_commit *commit;
+    const struct vnodes *vnodes;
     struct due_queue *queues;
     uint32_t queues_count;
     uint64_t added_count; /* The calls of due_index_add. */
@@ -80,8 +82,8 @@ struct due_reader {
     int64_t end;      /* The time at which the scan has ended. */
 };
 
-/* Initialize with all queues empty. `commit` must outlive the index. */
-void due_index_init(struct due_index *index, struct group_commit *commit);
+/* Initialize with all queues empty. `vnodes` must outlive the index. */
+void due_index_init(struct due_index *index, const struct vnodes *vnodes);
 /* Free all memory. */
 void due_index_release(struct due_index *index);
 /* Restore the cursor of a queue from its meta record, whose name is "q" and the queue (be16). A

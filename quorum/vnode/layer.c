@@ -7,8 +7,8 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
 {
     layer->env = env;
     group_commit_init(&layer->commit, env);
-    due_index_init(&layer->due, &layer->commit);
     vnodes_init(&layer->vnodes, &layer->commit);
+    due_index_init(&layer->due, &layer->vnodes);
     readiness_init(&layer->readiness, &layer->vnodes);
     sweep_schedule_init(&layer->schedule, &layer->vnodes, &layer->due);
     summary_init(&layer->summary, &layer->schedule);

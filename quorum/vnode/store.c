@@ -12,6 +12,7 @@
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/summary.h"
+#include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
@@ -545,8 +546,8 @@ static void write_payload(struct store *store, struct bytes key, const struct ob
 }
 
 /* Update the vnode and the meta family after the key of a range tombstone has changed to `object`.
- * `record` is its encoding, or empty if it was deleted. */
-static void save_range_tombstone(struct store *store, struct bytes key, const struct object *object,
+ * `record` is its encoding, or empty if it was deleted. Return true if a range tombstone is new. */
+static bool save_range_tombstone(struct store *store, struct bytes key, const struct object *object,
                                  struct bytes record)
 {
     uint16_t index = partition_of_key(store->env, key);
@@ -557,9 +558,7 @@ static void save_range_tombstone(struct store *store, struct bytes key, const st
     be16_set(name + 1, index);
     group_commit_put(store->commit, QUORUM_FAMILY_META, (struct bytes){name, sizeof(name)},
                      record.size > 0 ? &record : NULL);
-    if (range_tombstones_replace(store->vnodes, key, object, store->commit->sequence)) {
-        summary_on_range_tombstone(store->summary, index, key_database(key));
-    }
+    return range_tombstones_replace(store->vnodes, key, object, store->commit->sequence);
 }
 
 /* Do all of store_save except for the cache. Return the record, which is valid until the next
@@ -571,6 +570,7 @@ static struct record write_record(struct store *store, struct bytes key, struct 
 
     ASSERT(key_has_slot(key));
     ASSERT(object != before || object_is_empty(object));
+    ASSERT(!vnode_is_filling(store->vnodes, partition_of_key(store->env, key)));
     const struct object stored =
         store->vnodes->range_tombstones_count > 0 && !key_is_range_tombstone(key)
             ? unhide(store, key, object, before)
@@ -589,8 +589,10 @@ static struct record write_record(struct store *store, struct bytes key, struct 
                                                                                    &store->scratch);
         record.bytes = buf_bytes(&store->scratch);
     }
-    if (key_is_range_tombstone(key)) { /* Before cache_put, which may free the payloads. */
-        save_range_tombstone(store, key, object, record.bytes);
+    /* This precedes cache_put, which may free the payloads. */
+    if (key_is_range_tombstone(key) && save_range_tombstone(store, key, object, record.bytes)) {
+        summary_on_range_tombstone(store->summary, partition_of_key(store->env, key),
+                                   key_database(key));
     }
     group_commit_put(store->commit, QUORUM_FAMILY_DATA, key,
                      record.bytes.size > 0 ? &record.bytes : NULL);
@@ -641,6 +643,29 @@ void store_save_uncached(struct store *store, struct bytes key, struct object *o
     ASSERT(!key_is_range_tombstone(key));
     store->uncached_sequence = store->commit->sequence;
     (void)write_record(store, key, object, before);
+}
+
+void store_on_loaded(struct store *store, struct bytes key, const struct object *object)
+{
+    const struct object none = {0};
+
+    undo_on_change(&store->undo, key, &none, object);
+    sweep_schedule_on_change(store->summary->schedule, key, &none, object);
+    vnodes_notify_change(store->vnodes, key, &none, object);
+}
+
+void store_on_filled(struct store *store, struct bytes key, struct bytes record)
+{
+    const struct vnode *vnode = &store->vnodes->partitions[partition_of_key(store->env, key)];
+    struct object object;
+    enum err err = object_decode_verified(record, &store->env->step, &object);
+
+    ASSERT(err == OK);
+    store_on_loaded(store, key, &object);
+    orphan_set_note(store->orphans, key, &object, &vnode->vector);
+    if (key_is_range_tombstone(key) && !object_is_empty(&object)) {
+        (void)save_range_tombstone(store, key, &object, record);
+    }
 }
 
 /* Cache the record that a load has read, or go on to read its payload. */

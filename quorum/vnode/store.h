@@ -157,6 +157,13 @@ bool store_may_bypass_cache(struct store *store, struct bytes key);
  * read it with a range scan, and guarantees that the key has not changed since. */
 void store_save_uncached(struct store *store, struct bytes key, struct object *object,
                          const struct object *before);
+/* Tell the undo, the sweep and the observers of a record that a fill has loaded, as a save of a new
+ * key would. `object` may lack its separate payload. The fill may still fail. */
+void store_on_loaded(struct store *store, struct bytes key, const struct object *object);
+/* Like store_on_loaded, once the fill has succeeded, for a verified record without its separate
+ * payload. The call also notes dots that the vnode has not applied, and takes up a range tombstone,
+ * which the sender must have swept. */
+void store_on_filled(struct store *store, struct bytes key, struct bytes record);
 /* Return the object of `key` as it is stored, without range tombstones applied, or `fallback` if
  * the record is not in the cache. A separate payload is absent unless it is cached. The arrays are
  * in the step's arena. */

@@ -415,6 +415,12 @@ static bool may_be_emptied(const struct object *object)
            (object->versions_count > 1 || convergent_is_empty(object->versions));
 }
 
+bool sweep_schedule_concerns(const struct object *object)
+{
+    return has_expiry(object) || object_fields_due_ms(object) != DUE_NEVER ||
+           may_be_emptied(object) || object_has_tombstone(object) || object->residual_count > 0;
+}
+
 void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *before, const struct object *after)
 {

@@ -68,6 +68,8 @@ void sweep_schedule_release(struct sweep_schedule *schedule);
  * `after`, and cancel the expiries that no longer apply. */
 void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *before, const struct object *after);
+/* Return false if sweep_schedule_on_change does nothing for a new record with this object. */
+bool sweep_schedule_concerns(const struct object *object);
 /* Schedule the expiries of `object` that are still to come, and that of its first hash field. */
 void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
                            const struct object *object);

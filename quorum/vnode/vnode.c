@@ -504,6 +504,11 @@ void vnode_mark_changed(struct vnode *vnode)
     vnode->vector_version++;
 }
 
+void vnode_set_filling(struct vnode *vnode, bool is_filling)
+{
+    vnode->is_filling = is_filling;
+}
+
 void vnode_claim(struct vnode *vnode, const struct dotset *dots)
 {
     ASSERT(dots != &vnode->vector);

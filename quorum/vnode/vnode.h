@@ -21,6 +21,8 @@ enum { VNODE_REMOTE_REPORT_ROUNDS = 5 };
 struct transfer_position {
     struct buf cursor;    /* Keys up to this one are merged; empty: none yet. */
     struct dotset vector; /* The intersection of the dot sets of all chunks so far. */
+    /* A fill has made the vnode a whole, if outdated, copy, which pulls what it lacks. */
+    bool follows_fill;
 };
 
 /* What a partition transfer means for its vnode. The kind of the transfer decides that
@@ -80,6 +82,7 @@ struct vnode {
     uint32_t reports_changed; /* Bit i: report i changed since the last log collection. */
     const struct transfer_progress
         *transfer;             /* Borrowed from the transfer in progress; NULL: none. */
+    bool is_filling;           /* It stores nothing, and reads as empty: transfer/fill.h. */
     uint32_t peers_excluded;   /* Bit i: replica i counts toward no quorum. */
     uint32_t peers_behind;     /* Bit i: replica i is behind (struct transfer_effects). */
     uint32_t peers_rebuilding; /* Bit i: replica i is rebuilding; its data is untrusted. */
@@ -178,6 +181,8 @@ void vnode_note_tombstone(struct vnode *vnode, struct bytes key, const struct ob
 bool vnode_note_stored(struct vnode *vnode, struct dot dot);
 /* Record that the dot set or the status has changed, so that the other replicas are sent it. */
 void vnode_mark_changed(struct vnode *vnode);
+/* Record whether the vnode has a fill. */
+void vnode_set_filling(struct vnode *vnode, bool is_filling);
 /* Add `dots` to the dot set, without scheduling a checkpoint or tombstone GC. */
 void vnode_claim(struct vnode *vnode, const struct dotset *dots);
 /* Record that the current dot set was sent to `replica` in anti-entropy round `round`. */

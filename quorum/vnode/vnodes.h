@@ -209,12 +209,28 @@ const struct dotset *vnode_covered_dots(const struct vnodes *vnodes, struct byte
 void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,
                         const struct transfer_progress *transfer);
 
-/* Return true if the vnode may have lost data or is being deleted, and counts toward no quorum. */
+/* Return true while the vnode has a fill (transfer/fill.h). */
+static inline bool vnode_is_filling(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnodes->partitions[partition].is_filling;
+}
+
+/* Return true if the vnode's transfer has begun with a fill, and relies on pulls since. */
+static inline bool vnode_follows_fill(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
+
+    return transfer != NULL && transfer->position->follows_fill;
+}
+
+/* Return true if the vnode counts toward no quorum, because it may have lost data or is being
+ * deleted. During a fill, only a joining vnode counts. */
 static inline bool vnode_is_excluded(const struct vnodes *vnodes, uint16_t partition)
 {
     const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
 
-    return transfer != NULL && !transfer->effects.counts_toward_quorum;
+    return (transfer != NULL && !transfer->effects.counts_toward_quorum) ||
+           (vnode_is_filling(vnodes, partition) && !handoff_is_joining(vnodes, partition));
 }
 
 /* Return true if the vnode counts toward quorums, but is catching up after log truncation. */
@@ -230,7 +246,8 @@ static inline bool vnode_refuses_requests(const struct vnodes *vnodes, uint16_t 
 {
     const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
 
-    return transfer != NULL && transfer->effects.refuses_requests;
+    return (transfer != NULL && transfer->effects.refuses_requests) ||
+           vnode_is_filling(vnodes, partition);
 }
 
 /* Return true if the vnode counts toward no quorum, or is catching up after log truncation. */

@@ -357,6 +357,14 @@
     X(undo_trusts_any_copy, 5, "an undo needs copies with all deleted writes, or a quorum")        \
     X(undo_ignores_record, 0, "an undo reports a flushed partition of which no copy is left")      \
     X(undo_vector_saved_late, 5, "a flush is kept before anti-entropy adds the dots of its key")   \
+    X(fill_counts_early_refusal, 1, "a filling replica counts only after the old replicas")        \
+    X(fill_loads_unrecorded, 0, "a fill loads nothing before its meta record is durable")          \
+    X(fill_survives_restart, 0, "a start drops the records of an unfinished fill")                 \
+    X(fill_sends_unsynced, 1, "a fill sends only a snapshot that is durable")                      \
+    X(fill_trusts_disk, 1, "a fill compares its records with the sender's checksum")               \
+    X(fill_skips_due_entries, 0, "a fill schedules the visits that its records need")              \
+    X(fill_loses_due_entries, 0, "a visit waits for the end of the fill")                          \
+    X(fill_ignores_locks, 1, "a join begins after the attempts that had votes during its fill")    \
     X(drop_forgets_undo, 0, "a kept flush gets its entries before its partition is dropped")       \
     X(drop_failure_ignored, 0, "a drop that has failed is repeated")                               \
     X(drop_keeps_cache, 0, "the cache forgets the records of a dropped partition")                 \

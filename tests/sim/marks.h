@@ -16,6 +16,9 @@
     X(CHANGES_FLUSH, "copy of a consumer compared after a flush")                                  \
     X(CHANGES_BEHIND, "copy of a consumer compared after it fell behind")                          \
     X(INCREMENT_CHECKED, "increment of a partition compared with a whole read")                    \
+    X(JOIN_FILLED, "joining vnode filled")                                                         \
+    X(REBUILD_FILLED, "rebuilding vnode filled")                                                   \
+    X(FILL_FAILED, "fill given up after a report of the worker")                                   \
     X(KILL, "process killed")                                                                      \
     X(POWER_LOSS, "power lost at one node")                                                        \
     X(POWER_LOSS_ALL, "power lost at all nodes")                                                   \

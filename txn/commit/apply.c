@@ -226,7 +226,8 @@ bool apply_is_news(const struct attempt_item *it, const struct object *object)
  * If the transaction changed only the TTL of a separate payload, the item has no value, and each
  * replica takes that from its own record (kept_value.h). If n3 lacks the value, it stores nothing.
  * If n3 has also voted yes and holds nothing newer, it had the value at its vote, and so reports
- * that its disk has lost a record. */
+ * that its disk has lost a record. That does not hold while n3 joins, because it may have voted
+ * during a fill (transfer/fill.h). */
 static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
                        const struct attempt_group *group, struct entry_item *item)
 {
@@ -259,7 +260,8 @@ static bool apply_item(struct txn_voter *voter, const struct entry_part *part,
         completed = *it;
         it = &completed;
         if (!kept_value_take(store, it, &object)) {
-            if (applies && part->vote == PART_YES && apply_is_news(it, &object)) {
+            if (applies && part->vote == PART_YES && apply_is_news(it, &object) &&
+                !handoff_is_joining(store->vnodes, group->partition)) {
                 lost_record_confirm(store->health, group->partition);
             }
             applies = false;

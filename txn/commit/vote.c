@@ -366,6 +366,8 @@ static bool check_item(struct check *check, const struct attempt_item *it)
         note_rival(check, it, rival);
     } else if (key_is_job(it->key)) {
         check_job(check, it);
+    } else if (vnode_is_filling(&voter->layer->vnodes, check->header.groups[it->group].partition)) {
+        /* This replica joins, and has no records yet. The old replicas check the item. */
     } else if (store_peek_for(&voter->layer->store, it->key, LOAD_METADATA, &object, &sequence)) {
         check_record(check, it, &object, sequence);
     } else if (may_wait) {

@@ -7,7 +7,7 @@
 #include "base/prng.h"
 #include "tests/lib/fakes/memory_table.h"
 
-enum { OPERATIONS_FIRST = 8, SCAN_ENTRIES_FIRST = 32 };
+enum { OPERATIONS_FIRST = 8, SCAN_ENTRIES_FIRST = 32, LOAD_FILE_KEYS = 3 };
 
 /* One put or delete of a batch, with its undo information. */
 struct memory_operation {
@@ -44,6 +44,9 @@ struct memory {
     bool is_down;                 /* Between memory_crash and memory_reopen. */
     struct memory_faults faults;
     struct storage_stats stats;
+    struct memory_table loads[STORAGE_LOADS_MAX]; /* The entries that are not in the store yet. */
+    /* A copy of STORAGE_DATA for each snapshot of a fill. The other snapshots have no effect. */
+    struct memory_table snapshots[STORAGE_FILL_SNAPSHOTS_MAX];
 };
 
 static struct memory *memory_of(struct storage *storage)
@@ -292,6 +295,14 @@ static const struct memory_record *find_selected(const struct memory_table *tabl
     return NULL;
 }
 
+static const struct memory_table *table_of(const struct memory *memory,
+                                           const struct storage_range *range)
+{
+    return range->snapshot > STORAGE_SNAPSHOTS_MAX
+               ? &memory->snapshots[range->snapshot - STORAGE_SNAPSHOTS_MAX - 1]
+               : &memory->tables[range->family];
+}
+
 /* Append the separate payload of `entry`, as a scan of `range` does. Return its record, or NULL. */
 static const struct memory_record *append_payload(const struct memory *memory,
                                                   const struct storage_range *range,
@@ -299,7 +310,7 @@ static const struct memory_record *append_payload(const struct memory *memory,
 {
     struct bytes key = storage_payload_key(range, entry, arena);
     const struct memory_record *payload =
-        key.size > 0 ? memory_table_get(&memory->tables[STORAGE_DATA], key) : NULL;
+        key.size > 0 ? memory_table_get(table_of(memory, range), key) : NULL;
 
     if (payload != NULL && !payload->is_lost) {
         storage_append_payload(entry, memory_record_value(payload), arena);
@@ -312,7 +323,7 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
                      bool *more)
 {
     struct memory *memory = memory_of(storage);
-    const struct memory_table *table = &memory->tables[range->family];
+    const struct memory_table *table = table_of(memory, range);
     struct storage_entry *found = NULL;
     size_t count = 0, capacity = 0, bytes = 0;
 
@@ -384,6 +395,78 @@ static enum storage_dropped drop(struct storage *storage, const struct storage_d
     return err == OK ? STORAGE_DROP_CLEAR : STORAGE_DROP_FAILED;
 }
 
+/* Add copies of the records of `from` to `to`, which has none of their keys. */
+static void copy_table(struct memory_table *to, const struct memory_table *from)
+{
+    for (size_t i = 0; i < from->chunks_count; i++) {
+        for (size_t j = 0; j < from->chunks[i]->count; j++) {
+            const struct memory_record *record = from->chunks[i]->entries[j].record;
+            struct memory_record *copy =
+                memory_record_new(memory_record_key(record), memory_record_value(record));
+            copy->is_unreadable = record->is_unreadable;
+            copy->is_lost = record->is_lost;
+            struct memory_record *replaced = memory_table_set(to, copy);
+            ASSERT(replaced == NULL);
+        }
+    }
+}
+
+static bool has_any_key(const struct memory_table *table, const struct memory_table *keys)
+{
+    for (size_t i = 0; i < keys->chunks_count; i++) {
+        for (size_t j = 0; j < keys->chunks[i]->count; j++) {
+            if (memory_table_get(table, memory_record_key(keys->chunks[i]->entries[j].record))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* The entries enter the store in small groups, and no crash removes them. The history of synced
+ * commits ends there, because it may have deletions of the same keys. */
+static enum err load(struct storage *storage, const struct storage_load *part, bool *is_behind)
+{
+    struct memory *memory = memory_of(storage);
+    struct memory_table *pending = &memory->loads[part->number];
+    uint64_t history_max = memory->history_max;
+
+    ASSERT(!memory->is_down);
+    *is_behind = false;
+    if (part->is_first) {
+        memory_table_clear(pending);
+    }
+    for (size_t i = 0; i < part->entries_count; i++) {
+        const struct storage_entry *entry = &part->entries[i];
+        mem_free(memory_table_set(pending, memory_record_new(entry->key, entry->value)));
+    }
+    if (pending->keys == 0 || (!part->is_last && pending->keys < LOAD_FILE_KEYS)) {
+        return OK;
+    }
+    bool fails = memory->is_failed || has_any_key(&memory->tables[STORAGE_DATA], pending);
+    if (!fails) {
+        copy_table(&memory->tables[STORAGE_DATA], pending);
+        memory_keep_history(storage, 0);
+        memory_keep_history(storage, history_max);
+    }
+    memory_table_clear(pending);
+    return fails ? ERR_IO : OK;
+}
+
+static void set_snapshot(struct storage *storage, uint32_t number, bool is_held)
+{
+    struct memory *memory = memory_of(storage);
+
+    if (number <= STORAGE_SNAPSHOTS_MAX) {
+        return;
+    }
+    struct memory_table *snapshot = &memory->snapshots[number - STORAGE_SNAPSHOTS_MAX - 1];
+    memory_table_clear(snapshot);
+    if (is_held) {
+        copy_table(snapshot, &memory->tables[STORAGE_DATA]);
+    }
+}
+
 static void stats(struct storage *storage, struct storage_stats *out)
 {
     struct memory *memory = memory_of(storage);
@@ -415,6 +498,8 @@ static const struct storage_functions memory_functions = {
     .sync = sync,
     .scan = scan,
     .drop = drop,
+    .load = load,
+    .set_snapshot = set_snapshot,
     .stats = stats,
     .failure = failure,
     .close = memory_close,
@@ -513,6 +598,12 @@ void memory_reopen(struct storage *storage)
     memory->synced_count += memory->unsynced_count;
     memory->unsynced_count = 0;
     memory_trim(memory);
+    for (size_t i = 0; i < STORAGE_LOADS_MAX; i++) {
+        memory_table_clear(&memory->loads[i]);
+    }
+    for (size_t i = 0; i < STORAGE_FILL_SNAPSHOTS_MAX; i++) {
+        memory_table_clear(&memory->snapshots[i]);
+    }
     memory->failure = "no failure";
     memory->is_failed = false;
     memory->is_down = false;
@@ -607,6 +698,25 @@ bool memory_pick(const struct storage *storage, enum storage_family family, uint
     }
     *key = memory_record_key(table->chunks[index]->entries[left].record);
     return true;
+}
+
+bool memory_is_durable(const struct storage *storage, enum storage_family family, struct bytes key)
+{
+    const struct memory *memory = memory_of_const(storage);
+    const struct list *link = &memory->journal;
+
+    for (uint64_t i = 0; i < memory->unsynced_count; i++) {
+        link = link->prev;
+        const struct memory_commit *commit = CONTAINER_OF(link, const struct memory_commit, link);
+        for (size_t j = 0; j < commit->count; j++) {
+            const struct memory_operation *operation = &commit->operations[j];
+            if (operation->family == family && operation->before == NULL &&
+                bytes_equal(memory_record_key(operation->record), key)) {
+                return false;
+            }
+        }
+    }
+    return memory_table_get(&memory->tables[family], key) != NULL;
 }
 
 uint64_t memory_keys(const struct storage *storage, enum storage_family family)

@@ -77,6 +77,8 @@ bool memory_pick(const struct storage *storage, enum storage_family family, uint
 
 /* -- Inspection for checkers. Injected read faults do not apply. */
 
+/* Return true if `key` exists, and no power failure can remove it. */
+bool memory_is_durable(const struct storage *storage, enum storage_family family, struct bytes key);
 /* Return the number of keys in `family`. */
 uint64_t memory_keys(const struct storage *storage, enum storage_family family);
 /* Return the total size of the keys and values in `family`. */

@@ -3,6 +3,7 @@
 
 #include "base/prng.h"
 #include "base/time_units.h"
+#include "node/env/disk_load.h"
 #include "ring/membership/feature_level.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
@@ -34,6 +35,7 @@ struct pending {
     uint64_t end;               /* The connection end that receives the event, or 0. */
     struct storage_range range; /* Of a read or scan. A read's key is `from`. */
     struct storage_drop drop;
+    struct arena arena; /* Of EVENT_DISK_LOAD: holds the piece and its report. */
     uint8_t data[];
 };
 
@@ -314,7 +316,27 @@ static struct event *post_read(struct cluster *cluster, unsigned index, enum eve
     return &pending->event;
 }
 
-/* A read sees the latest commit, so EFFECT_DISK_SNAPSHOT has no effect. */
+/* The piece is loaded at once, and its report takes a scan's time. */
+static void post_load(struct cluster *cluster, unsigned index, const struct fill_piece *piece)
+{
+    struct host *host = &cluster->hosts[index];
+    struct pending *pending =
+        post(cluster, index, disk_delay_ns(cluster, index, host->scan_ns), EVENT_DISK_LOAD, 0);
+
+    arena_init(&pending->arena, 1024);
+    struct fill_piece *copy = fill_piece_copy(piece, &pending->arena);
+    copy->records = arena_copy_bytes(&pending->arena, piece->records);
+    pending->event.disk_load = disk_load_execute(host->directory.storage, copy, &pending->arena);
+}
+
+static void pending_free(struct pending *pending)
+{
+    if (pending->event.type == EVENT_DISK_LOAD) {
+        arena_release(&pending->arena);
+    }
+    mem_free(pending);
+}
+
 static void complete_read(struct cluster *cluster, struct pending *pending)
 {
     struct storage *storage = cluster->hosts[pending->host].directory.storage;
@@ -436,6 +458,12 @@ static void execute(struct cluster *cluster, unsigned index, const struct effect
         post(cluster, index, disk_delay_ns(cluster, index, host->drop_ns), EVENT_DISK_DROP, 0)
             ->drop = effect->disk_drop;
         return;
+    case EFFECT_DISK_LOAD:
+        post_load(cluster, index, effect->disk_load.piece);
+        return;
+    case EFFECT_DISK_SNAPSHOT:
+        storage_set_snapshot(storage, effect->disk_snapshot.number, effect->disk_snapshot.is_held);
+        return;
     case EFFECT_DISK_COMMIT:
         commit(cluster, index, &effect->disk_commit);
         return;
@@ -460,7 +488,6 @@ static void execute(struct cluster *cluster, unsigned index, const struct effect
     case EFFECT_PEER_LISTEN:
     case EFFECT_TRACE:
     case EFFECT_DISK_COMPACT:
-    case EFFECT_DISK_SNAPSHOT:
         return;
     }
 }
@@ -695,7 +722,7 @@ static void run_event(struct cluster *cluster, struct heap_item *item)
     if (host->core != NULL && host->process == pending->process) {
         complete(cluster, pending);
     }
-    mem_free(pending);
+    pending_free(pending);
 }
 
 void cluster_transmit(struct cluster *cluster, uint64_t id, struct bytes bytes)
@@ -858,7 +885,7 @@ void cluster_release(struct cluster *cluster)
 {
     for (struct heap_item *item; (item = heap_first(&cluster->events)) != NULL;) {
         heap_remove(&cluster->events, item);
-        mem_free(CONTAINER_OF(item, struct pending, item));
+        pending_free(CONTAINER_OF(item, struct pending, item));
     }
     LIST_FOR_SAFE (link, after, &cluster->held) {
         mem_free(CONTAINER_OF(link, struct pending, link));

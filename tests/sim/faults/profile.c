@@ -1303,6 +1303,31 @@ static void profile_unwritten(struct swarm *swarm, struct prng *prng, bool any_s
     swarm->cache_bytes = PICK(prng, 0, 4 << 10);
 }
 
+/* Partitions move or are rebuilt all the time, with the workload of any run. A fill has several
+ * chunks and takes a while, so that writes and crashes meet it at every step. */
+static void profile_fills(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    bool moves = !prng_chance(prng, 3);
+
+    if (any_shape) {
+        swarm->shape = (struct shape){moves ? 4 + (unsigned)prng_below(prng, 2) : 3, 3, 2, 2};
+    }
+    only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | (moves ? 0 : 1U << FAULT_DATA_LOSS) |
+                           (uint32_t)prng_below(prng, 2) << FAULT_LINK);
+    wide_limits(swarm);
+    busy(swarm, 1500);
+    swarm->partitions = (unsigned)PICK(prng, 1, 1, 4);
+    swarm->fill_min_bytes = 1;
+    swarm->transfer_chunk_keys = (uint32_t)PICK(prng, 1, 2, 5);
+    swarm->down_max = 1;
+    swarm->faults_gap_ns = (50 + prng_below(prng, 300)) * NS_PER_MS;
+    swarm->outage_ns = PICK(prng, 20, 100, 300) * NS_PER_MS;
+    swarm->net = (struct delay){200 * NS_PER_US, 5 * NS_PER_MS, 10, 20};
+    swarm->disk_sync = (struct delay){50 * NS_PER_US, 5 * NS_PER_MS, 1, 0};
+    swarm->anti_entropy_interval_ms = 50;
+    swarm->moves_gap_ns = moves ? (5 + prng_below(prng, 50)) * NS_PER_MS : 0;
+}
+
 /* The weight of a profile is its share of the seeds of a campaign, and is at least 1.
  *
  * `random` has the largest share, because only its runs combine all workloads with large clusters,
@@ -1373,6 +1398,7 @@ static const struct {
     [PROFILE_BRIDGE] = {"bridge", 1, profile_bridge},
     [PROFILE_UNSYNCED] = {"unsynced", 1, profile_unsynced},
     [PROFILE_UNWRITTEN] = {"unwritten", 2, profile_unwritten},
+    [PROFILE_FILLS] = {"fills", 3, profile_fills},
 };
 
 const char *profile_name(enum profile profile)

@@ -72,6 +72,7 @@ enum profile {
     PROFILE_ABANDONED,       /* Clients leave while their writes wait for very slow links. */
     PROFILE_BRIDGE,          /* One node fails, and so does the link between two others. */
     PROFILE_UNWRITTEN,       /* Writes are slow or hang, and nodes crash before they end. */
+    PROFILE_FILLS,           /* Empty vnodes are filled while nodes crash. */
     PROFILES_COUNT,
 };
 

@@ -572,6 +572,17 @@ static void draw_writes(struct swarm *swarm)
     swarm->commit_queue_bytes = PICK(&prng, 0, 8 << 10, 64 << 10);
 }
 
+/* Let empty vnodes be filled in three runs of four. The fixed seeds were chosen without fills, and
+ * have none unless their profile says otherwise. */
+static void draw_fills(struct swarm *swarm)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x46494c4c53ULL);
+    if (swarm->seed >= FIXED_SEEDS_END && swarm->fill_min_bytes == 0) {
+        swarm->fill_min_bytes = PICK(&prng, 0, 1, 1, 3000);
+    }
+}
+
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
 {
     struct prng prng;
@@ -598,7 +609,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     swarm->layout.is_calm &= options->with == 0;
     if (options->profile == PROFILE_MEMBERS || options->profile == PROFILE_RACKS ||
         options->profile == PROFILE_COPYSETS || options->profile == PROFILE_UNWRITTEN ||
-        is_sparse) {
+        options->profile == PROFILE_FILLS || is_sparse) {
         profile = PROFILE_RANDOM; /* These use all key classes. */
     }
     bool is_mixed = is_sparse || (options->profile == PROFILE_RANDOM &&
@@ -630,6 +641,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
         draw_hardware(swarm);
     }
     draw_writes(swarm);
+    draw_fills(swarm);
     cut_down(swarm, options);
     ASSERT(swarm->shape.nodes <= SIM_NODES_MAX);
 }

@@ -187,6 +187,7 @@ struct swarm {
     uint64_t moves_gap_ns; /* Mean time between replica set changes; 0 for none. */
     bool log_small;        /* The dot log is small, so partition transfers are needed. */
     uint32_t transfer_chunk_keys;
+    uint64_t fill_min_bytes;     /* The option transfer-fill-min-bytes. */
     uint32_t actor_gc_threshold; /* Unused actors allowed before actor GC; 0 disables actor GC. */
 };
 

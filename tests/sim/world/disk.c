@@ -3,9 +3,11 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "node/env/commit_queue.h"
+#include "node/env/disk_load.h"
 #include "node/identity/peer_record.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/sim/check/drops.h"
+#include "tests/sim/check/fills.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 
@@ -13,7 +15,7 @@
 
 enum { DISK_VALUE_MAX = 128 << 20, MARKERS_OLD = 512, HISTORY_MAX = 2000 };
 
-/* A read, scan or drop in flight. */
+/* A read, scan, drop or load in flight. */
 struct sim_request {
     struct list link;
     struct sim_event event;
@@ -25,7 +27,9 @@ struct sim_request {
     struct bytes key;
     struct storage_range range;
     struct storage_drop drop;
-    struct commit_position position; /* A scan begins once this is written. */
+    const struct fill_piece *piece;
+    const struct fill_report *report; /* NULL until the piece is executed. */
+    struct commit_position position;  /* A scan begins once this is written. */
     struct arena arena;
     enum err err;
     struct buf value;
@@ -259,8 +263,8 @@ static void drop_end_run(struct sim *sim, struct sim_event *at)
     drops_on_delivered(sim, index, &drop);
 }
 
-static void drop_after_delay(struct sim *sim, struct sim_request *request,
-                             void (*run)(struct sim *, struct sim_event *))
+static void run_after_delay(struct sim *sim, struct sim_request *request,
+                            void (*run)(struct sim *, struct sim_event *))
 {
     uint64_t delay_ns = delay_draw(&sim->swarm.disk_sync, &sim->prng);
 
@@ -276,7 +280,7 @@ static void drop_begin_run(struct sim *sim, struct sim_event *at)
     if (!node_postpones(sim, &sim->nodes[request->index], at) &&
         drop_slots(sim, request,
                    request->drop.end_slot - (uint32_t)prng_below(&sim->prng, slots))) {
-        drop_after_delay(sim, request, drop_end_run);
+        run_after_delay(sim, request, drop_end_run);
     }
 }
 
@@ -285,7 +289,69 @@ void disk_drop(struct sim *sim, unsigned index, const struct storage_drop *drop)
     struct sim_request *request = request_new(sim, index, 0 /* id */);
 
     request->drop = *drop;
-    drop_after_delay(sim, request, drop->only_checks ? drop_end_run : drop_begin_run);
+    run_after_delay(sim, request, drop->only_checks ? drop_end_run : drop_begin_run);
+}
+
+/* -- Loads and snapshots. */
+
+/* Execute the pieces of a load in their order, up to that of `last`. Now and then the store fails,
+ * or says that it is behind. */
+static void execute_pieces(struct sim *sim, const struct sim_request *last)
+{
+    struct sim_node *node = &sim->nodes[last->index];
+
+    LIST_FOR (item, &node->requests) {
+        struct sim_request *request = CONTAINER_OF(item, struct sim_request, link);
+        if (request->piece != NULL && request->piece->number == last->piece->number &&
+            request->report == NULL) {
+            fills_on_load(sim, request->index, request->piece);
+            struct fill_report *report = arena_copy(
+                &request->arena, disk_load_execute(node->storage, request->piece, &request->arena),
+                sizeof(*report));
+            report->store_is_behind = prng_chance(&sim->prng, 32);
+            if (report->err == OK && sim->swarm.faults_any && prng_chance(&sim->prng, 64)) {
+                report->err = ERR_IO;
+            }
+            request->report = report;
+        }
+        if (request == last) {
+            return;
+        }
+    }
+}
+
+/* The first call executes the piece, and the second delivers its report. */
+static void load_run(struct sim *sim, struct sim_event *at)
+{
+    struct sim_request *request = CONTAINER_OF(at, struct sim_request, event);
+
+    if (node_postpones(sim, &sim->nodes[request->index], at)) {
+        return;
+    }
+    if (request->report == NULL) {
+        execute_pieces(sim, request);
+        run_after_delay(sim, request, load_run);
+        return;
+    }
+    list_remove(&request->link); /* The node may exit while it handles the event. */
+    fills_deliver(sim, request->index, request->piece, request->report);
+    request_free(sim, request);
+}
+
+void disk_load(struct sim *sim, unsigned index, const struct fill_piece *piece)
+{
+    struct sim_request *request = request_new(sim, index, 0 /* id */);
+    struct fill_piece *copy = fill_piece_copy(piece, &request->arena);
+
+    copy->records = arena_copy_bytes(&request->arena, piece->records);
+    request->piece = copy;
+    run_after_delay(sim, request, load_run);
+}
+
+void disk_snapshot(struct sim *sim, unsigned index, const struct effect_disk_snapshot *effect)
+{
+    commit_queue_snapshot(&sim->nodes[index].disk->queue, effect);
+    begin_work(sim, &sim->nodes[index]);
 }
 
 /* Write the commit marker after a sync. The marker itself is synced the first time, so that the
@@ -398,6 +464,11 @@ static bool write_store(struct sim *sim, struct sim_node *node)
 {
     struct sim_disk *disk = node->disk;
 
+    if (disk->write.snapshot.number != 0) {
+        storage_set_snapshot(node->storage, disk->write.snapshot.number,
+                             disk->write.snapshot.is_held);
+        return true;
+    }
     commit_write_visit(&disk->write, store_change, node->storage);
     if (storage_commit(node->storage) != OK) {
         return false;
@@ -413,7 +484,10 @@ static bool write_store(struct sim *sim, struct sim_node *node)
 /* Return true if the thread would wake the event loop. */
 static bool write_end(struct sim_disk *disk)
 {
-    disk->last_commit.written = (struct commit_id){disk->write.sequence, disk->write.marker.hash};
+    if (disk->write.snapshot.number == 0) {
+        disk->last_commit.written =
+            (struct commit_id){disk->write.sequence, disk->write.marker.hash};
+    }
     commit_write_release(&disk->write);
     return commit_queue_end_write(&disk->queue, &disk->write);
 }
@@ -430,7 +504,8 @@ static bool write_all(struct sim *sim, struct sim_node *node)
         if (!disk->queue.is_writing) {
             write_begin(disk);
         }
-        if (node->written < disk->write.sequence && !write_store(sim, node)) {
+        bool is_stored = disk->write.snapshot.number == 0 && node->written >= disk->write.sequence;
+        if (!is_stored && !write_store(sim, node)) {
             return false;
         }
         (void)write_end(disk);

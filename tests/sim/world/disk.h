@@ -29,6 +29,10 @@ void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *e
 /* Begin a drop. Some records are deleted first, as if with their files, and the others later. The
  * node then gets EVENT_DISK_DROP. */
 void disk_drop(struct sim *sim, unsigned index, const struct storage_drop *drop);
+/* Begin to load a piece of a fill. The node later gets EVENT_DISK_LOAD. */
+void disk_load(struct sim *sim, unsigned index, const struct fill_piece *piece);
+/* Queue the taking or release of a snapshot, behind the closed commits. */
+void disk_snapshot(struct sim *sim, unsigned index, const struct effect_disk_snapshot *effect);
 /* Queue the open batch as a commit. Return false if it was written at once and that failed; the
  * process must then exit without executing further effects. */
 bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect);

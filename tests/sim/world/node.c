@@ -168,6 +168,7 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->peer_queue_max_bytes = swarm->peer_queue_max_bytes;
     set_log_limits(swarm, options);
     options->transfer_chunk_keys = swarm->transfer_chunk_keys;
+    options->transfer_fill_min_bytes = swarm->fill_min_bytes;
     if (swarm->faults[FAULT_CORRUPTION] || swarm->faults[FAULT_SILENT_LOSS]) {
         options->scrub_period_s = 1;
     }
@@ -249,6 +250,12 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
     case EFFECT_DISK_DROP:
         disk_drop(sim, node->index, &effect->disk_drop);
         break;
+    case EFFECT_DISK_LOAD:
+        disk_load(sim, node->index, effect->disk_load.piece);
+        break;
+    case EFFECT_DISK_SNAPSHOT:
+        disk_snapshot(sim, node->index, &effect->disk_snapshot);
+        break;
     case EFFECT_DISK_COMMIT:
         if (!disk_commit(sim, node->index, &effect->disk_commit)) {
             return DISK_FAILED;
@@ -257,7 +264,6 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
     case EFFECT_DISK_CORRUPT:
         return FATAL; /* The simulated disk never has this kind of corruption. */
     case EFFECT_DISK_COMPACT:
-    case EFFECT_DISK_SNAPSHOT: /* No simulated client takes a snapshot. */
     case EFFECT_LOG:
     case EFFECT_TRACE:
     case EFFECT_HTTP_RESPONSE:

@@ -187,7 +187,7 @@ TEST(a_snapshot_delays_the_reopening_until_the_filters_have_doubled)
     create_store(SMALL, 0);
     add_files(1, 5 * FILE_KEYS);
     ck_assert(rocks_needs_reopen(storage));
-    rocks_set_snapshot(storage, 1, true);
+    storage_set_snapshot(storage, 1, true);
     ck_assert(!rocks_needs_reopen(storage));
     add_files(1, 5 * FILE_KEYS);
     ck_assert(rocks_needs_reopen(storage));
@@ -195,7 +195,7 @@ TEST(a_snapshot_delays_the_reopening_until_the_filters_have_doubled)
     rocks_reopen(storage);
     ck_assert(!rocks_needs_reopen(storage));
     ck_assert_int_eq(scan(1), ERR_IO);
-    rocks_set_snapshot(storage, 1, false);
+    storage_set_snapshot(storage, 1, false);
     remove_store();
 }
 

@@ -1,0 +1,157 @@
+#include "quorum/transfer/fill_piece.h"
+
+#include "base/mutant.h"
+#include "quorum/record/object.h"
+#include "quorum/record/page.h"
+#include "quorum/vnode/sweep_schedule.h"
+
+#include <string.h>
+
+enum { DECODE_ARENA_SIZE = 4096 };
+
+/* What the records so far say about the next one. */
+struct seen {
+    struct collection_id collection;           /* Of the last page. */
+    uint64_t timestamps[KEY_DATABASE_ALL + 1]; /* The highest. Internal databases share the last. */
+};
+
+struct fill_piece *fill_piece_copy(const struct fill_piece *piece, struct arena *arena)
+{
+    struct fill_piece *copy = arena_copy(arena, piece, sizeof(*piece));
+
+    copy->after = arena_copy_bytes(arena, piece->after);
+    copy->last = arena_copy_bytes(arena, piece->last);
+    copy->vector.intervals = arena_copy(arena, piece->vector.intervals,
+                                        piece->vector.count * sizeof(piece->vector.intervals[0]));
+    copy->vector.capacity = copy->vector.count;
+    return copy;
+}
+
+bool fill_record_awaits_end(struct bytes key, const struct object *object,
+                            const struct dotset *vector)
+{
+    return key_is_range_tombstone(key) || key_is_cursor(key) ||
+           object_has_unapplied(object, vector);
+}
+
+/* Return true if no earlier record of the key's database has so high a timestamp. */
+static bool is_newest(struct seen *seen, struct bytes key, const struct object *object)
+{
+    uint64_t *highest = &seen->timestamps[MIN(key_database(key), (uint8_t)KEY_DATABASE_ALL)];
+    uint64_t before = *highest;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        *highest = MAX(*highest, object->versions[i].timestamp);
+    }
+    return *highest > before;
+}
+
+/* Return true for the first page of a collection, which is its descriptor unless that is gone. */
+static bool begins_collection(struct seen *seen, struct bytes key)
+{
+    struct collection_id id;
+    uint64_t number;
+
+    if (!page_key_parse(key, &id, &number) || memcmp(&id, &seen->collection, sizeof(id)) == 0) {
+        return false;
+    }
+    seen->collection = id;
+    return true;
+}
+
+/* The hybrid clock and the undo of flushes need the highest timestamps, and the collector of pages
+ * needs each collection. */
+static bool must_note(const struct fill_piece *piece, struct seen *seen, struct bytes key,
+                      const struct object *object)
+{
+    bool is_new = is_newest(seen, key, object);
+
+    is_new |= begins_collection(seen, key);
+    return is_new || piece->notes_all ||
+           (sweep_schedule_concerns(object) && !MUTANT(fill_skips_due_entries)) ||
+           fill_record_awaits_end(key, object, &piece->vector);
+}
+
+static struct quorum_scanned read_record(struct reader *in)
+{
+    struct quorum_scanned record;
+
+    record.key = reader_bytes(in, (size_t)reader_varint(in));
+    record.value = reader_bytes(in, (size_t)reader_varint(in));
+    return record;
+}
+
+static bool is_in_order(const struct fill_piece *piece, struct bytes before, struct bytes key)
+{
+    return key_has_slot(key) && key_slot(key) >= piece->first_slot &&
+           key_slot(key) < piece->end_slot && bytes_compare(key, before) > 0;
+}
+
+static void add_entries(struct fill_report *report, struct quorum_scanned record,
+                        struct arena *arena)
+{
+    bool has_payload = object_is_metadata(record.value);
+    struct bytes payload = object_split(&record.value);
+
+    report->entries[report->entries_count++] = record;
+    if (has_payload) {
+        report->entries[report->entries_count++] =
+            (struct quorum_scanned){key_of_payload(arena, record.key), payload};
+    }
+}
+
+/* Return false if a record is unreadable. `report` must have space for all of them. */
+static bool check_records(const struct fill_piece *piece, struct fill_report *report,
+                          struct arena *arena, struct arena *scratch)
+{
+    struct reader in = reader_of(piece->records);
+    struct seen seen = {0};
+
+    for (uint64_t i = 0; i < report->records_count; i++) {
+        const struct quorum_scanned record = read_record(&in);
+        struct object object;
+
+        arena_reset(scratch);
+        if (object_decode(record.value, record.key, scratch, &object) != OK) {
+            return false;
+        }
+        summary_add_record(record.key, &object,
+                           &report->sums[key_slot(record.key) - report->first_slot],
+                           &report->counts);
+        if (must_note(piece, &seen, record.key, &object)) {
+            report->noted[report->noted_count++] = record;
+        }
+        add_entries(report, record, arena);
+    }
+    return true;
+}
+
+struct fill_report *fill_piece_check(const struct fill_piece *piece, struct arena *arena)
+{
+    struct fill_report *report = arena_alloc_zero(arena, sizeof(*report));
+    struct reader in = reader_of(piece->records);
+    struct bytes before = piece->after;
+    struct arena scratch;
+
+    report->number = piece->number;
+    while (!in.failed && reader_left(&in) > 0) {
+        struct bytes key = read_record(&in).key;
+        in.failed |= !is_in_order(piece, before, key);
+        if (!in.failed) {
+            report->first_slot = report->records_count++ == 0 ? key_slot(key) : report->first_slot;
+            report->slots_count = key_slot(key) + 1 - report->first_slot;
+        }
+        before = key;
+    }
+    if (in.failed || (report->records_count > 0 && !bytes_equal(before, piece->last))) {
+        report->err = ERR_CORRUPT;
+        return report;
+    }
+    report->sums = arena_alloc_zero(arena, report->slots_count * sizeof(report->sums[0]));
+    report->noted = ARENA_ARRAY(arena, struct quorum_scanned, report->records_count);
+    report->entries = ARENA_ARRAY(arena, struct quorum_scanned, 2 * report->records_count);
+    arena_init(&scratch, DECODE_ARENA_SIZE);
+    report->err = check_records(piece, report, arena, &scratch) ? OK : ERR_CORRUPT;
+    arena_release(&scratch);
+    return report;
+}
