@@ -76,6 +76,7 @@ struct server {
     bool is_stepping;
     bool has_stepped;           /* A step has run since the last EVENT_BATCH_END. */
     uint64_t unchecked_bytes;   /* Bytes written since the last check of the free disk space. */
+    bool is_upkeep_due;         /* The job of this second has not started yet. */
     uint64_t signal_ns;         /* Time of the first stop signal, or 0. */
     bool is_stopping;           /* EVENT_STOP was sent. */
     bool is_stopped;            /* EFFECT_STOPPED was received; no more steps run. */
@@ -592,8 +593,8 @@ static void end_batches(struct server *server)
     step_profile_enter(&server->profile, "output to clients and peers", NULL);
     loop_flush(&server->loop);
     step_deferred(server);
-    if (server->unchecked_bytes > space_check_bytes(server->options)) {
-        start_upkeep(server); /* A fast writer can fill the disk within a second. */
+    if (server->is_upkeep_due || server->unchecked_bytes > space_check_bytes(server->options)) {
+        start_upkeep(server);
     }
     disk_start_reads(&server->disk);
 }
@@ -766,13 +767,19 @@ static void on_late_stats(uv_timer_t *handle)
     report_stats(handle->data);
 }
 
-/* Look after the disk, unless that is under way or the store is about to be closed. */
+/* Start the job of this second if it is due, and otherwise a check of the free space. Do nothing if
+ * either is under way, or the store is about to be closed. */
 static void start_upkeep(struct server *server)
 {
     if (server->upkeep.is_running || server->is_stopped || server->corruption != NULL) {
         return;
     }
     server->unchecked_bytes = 0;
+    if (!server->is_upkeep_due) {
+        upkeep_check_space(&server->upkeep);
+        return;
+    }
+    server->is_upkeep_due = false;
     struct upkeep_input input = {.shrinkage = node_shrinkage(server->node),
                                  .feature_level = node_feature_level(server->node),
                                  .is_member =
@@ -792,6 +799,7 @@ static void on_second(uv_timer_t *handle)
     log_tick(&server->log, false /* all */);
     http_tick(&server->http);
     tls_reload_tick(&server->tls);
+    server->is_upkeep_due = true;
     start_upkeep(server);
     uv_timer_start(&server->late_stats, on_late_stats, UPKEEP_WAIT_MS, 0);
 }

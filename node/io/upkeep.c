@@ -96,6 +96,7 @@ void upkeep_start(struct upkeep *upkeep, struct upkeep_input input)
         return;
     }
     upkeep->is_running = true;
+    upkeep->checks_only_space = false;
     upkeep->input = input;
     upkeep->job_orders = upkeep->orders;
     upkeep->orders = (struct upkeep_orders){0};
@@ -105,9 +106,40 @@ void upkeep_start(struct upkeep *upkeep, struct upkeep_input input)
     ASSERT(result == 0);
 }
 
+static void run_space_check(uv_work_t *work)
+{
+    struct upkeep *upkeep = work->data;
+
+    upkeep->job_figures.free_bytes = ballast_free_bytes(upkeep->datadir->options);
+}
+
+static void end_space_check(uv_work_t *work, int status)
+{
+    struct upkeep *upkeep = work->data;
+
+    ASSERT(status == 0);
+    upkeep->figures.free_bytes = upkeep->job_figures.free_bytes;
+    upkeep->is_running = false;
+    upkeep->on_done(upkeep->context);
+}
+
+void upkeep_check_space(struct upkeep *upkeep)
+{
+    if (upkeep->is_running) {
+        return;
+    }
+    upkeep->is_running = true;
+    upkeep->checks_only_space = true;
+    int result = uv_queue_work(&upkeep->loop->uv, &upkeep->work, run_space_check, end_space_check);
+    ASSERT(result == 0);
+}
+
 void upkeep_lower_shrinkage(const struct upkeep *upkeep, uint64_t *shrinkage)
 {
     ASSERT(!upkeep->is_running);
+    if (upkeep->checks_only_space) {
+        return;
+    }
     for (size_t i = 0; i < STORAGE_RANGES_COUNT; i++) {
         shrinkage[i] -= MIN(shrinkage[i], upkeep->shrinkage[i]);
     }
