@@ -918,6 +918,12 @@ enum err rocks_set_compaction(struct storage *storage, bool on)
     return set_option(storage, "disable_auto_compactions", on ? "false" : "true");
 }
 
+void rocks_limit_compactions(struct storage *storage, unsigned count)
+{
+    ASSERT(count > 0);
+    rocks_db_set_compaction_threads(MIN(count, rocks_of(storage)->db.options.compactions_max));
+}
+
 enum err rocks_configure_blobs(struct storage *storage, uint64_t moved_count)
 {
     struct rocks *rocks = rocks_of(storage);

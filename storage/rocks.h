@@ -44,6 +44,7 @@ struct rocks_options {
      * equal limits they would all pause at once. */
     uint8_t reopen_jitter;
     unsigned compactions_max;  /* Compactions that may run at once; 0: one. */
+    uint64_t disk_bytes;       /* The size of the disk, or of this store's part; 0: unknown. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
     bool create;    /* Create the directory (mode 0700) and the store if they are missing. */
     bool low_space; /* Disk space is low: start with compaction disabled. */
@@ -95,6 +96,10 @@ bool rocks_needs_rewrite(struct storage *storage);
 void rocks_on_rewritten(struct storage *storage);
 /* Enable or disable automatic compaction. Running compactions finish. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_set_compaction(struct storage *storage, bool on);
+/* Let at most `count` compactions run at once, which is at least 1, and no more than the option
+ * `compactions_max` allows. Running compactions finish. The stores of a process share this limit.
+ */
+void rocks_limit_compactions(struct storage *storage, unsigned count);
 /* Keep large values in blob files (rocks_blobs.h) until the store is closed. The change delays
  * commits, so it is made only once a large value has been put. Call this periodically. The
  * next sync reports a failure. */

@@ -31,6 +31,7 @@ enum {
     COMPACTION_NICE = 10,   /* About a tenth of the CPU time of a competing thread. */
     READAHEAD_DIVISOR = 32, /* A compaction reads this part of a write buffer ahead in each file. */
     WAL_BUFFERS_MAX = 8,    /* Bounds the size of the WAL and its replay time. */
+    SCAN_READAHEAD_SIZE = 64 * 1024,
     MANIFEST_PREALLOCATION = 64 * 1024,
     WRITE_BUFFER_MIN = 64 * 1024,
     CACHE_SHARD_SIZE_MIN = 16 * MEGABYTE,
@@ -286,13 +287,17 @@ static void *create_compaction_threads(void *count)
 /* Start RocksDB's compaction threads with a low priority, so that they yield to requests when all
  * cores are busy. RocksDB's own setting gives them nice 19, at which a long overload would starve
  * them and stall the writes. If this fails, RocksDB starts them with the normal priority. */
-static void start_compaction_threads(int count)
+void rocks_db_set_compaction_threads(unsigned count)
 {
+    rocksdb_env_t *env = rocksdb_create_default_env();
+    int wanted = (int)MAX(count, 1U);
     pthread_t thread;
 
-    if (pthread_create(&thread, NULL, create_compaction_threads, &count) == 0) {
+    if (rocksdb_env_get_background_threads(env) != wanted &&
+        pthread_create(&thread, NULL, create_compaction_threads, &wanted) == 0) {
         (void)pthread_join(thread, NULL);
     }
+    rocksdb_env_destroy(env);
 }
 
 static void set_process_wide(rocksdb_options_t *db, const struct rocks_options *from,
@@ -429,19 +434,38 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     return options;
 }
 
-/* Return a copy of `base` with which each open file pins its partitions, and free `base`. The C API
- * of RocksDB 7.8 has no setter. */
-static rocksdb_options_t *pin_partitions(rocksdb_options_t *base)
+/* Return a copy of `base` with the table options for which the C API of RocksDB 7.8 has no setter,
+ * and free `base`. With `pins_partitions`, each open file pins its partitions.
+ *
+ * A scan that reads a third block of a file in a row has the kernel read ahead, at first by 8 KB.
+ * Transfers, scrubs and backups begin a new scan every 256 KB, so a larger first size more than
+ * halves their waits for the disk. The read option `readahead_size` does worse: each scan would
+ * copy that much from every level, although nearly all of its records are in the last one. */
+static rocksdb_options_t *complete_table_options(rocksdb_options_t *base, bool pins_partitions)
 {
     rocksdb_options_t *options = rocksdb_options_create();
-    char *status = NULL;
+    char *status = NULL, text[OPTION_STRING_SIZE];
 
-    rocksdb_get_options_from_string(
-        base, "block_based_table_factory={metadata_cache_options={partition_pinning=kAll}}",
-        options, &status);
+    snprintf(text, sizeof(text), "block_based_table_factory={initial_auto_readahead_size=%d;%s}",
+             SCAN_READAHEAD_SIZE,
+             pins_partitions ? "metadata_cache_options={partition_pinning=kAll}" : "");
+    rocksdb_get_options_from_string(base, text, options, &status);
     ASSERT(status == NULL);
     rocksdb_options_destroy(base);
     return options;
+}
+
+/* RocksDB delays writes above one limit of the compaction debt, and stops them above another. Its
+ * defaults of 64 and 256 GB suit a disk of up to 256 GB. On a larger one, the estimate can pass
+ * them although compaction keeps up: when a part of the last level is deleted, the target sizes of
+ * the other levels shrink, and the debt grows by about the deleted size. */
+static void set_debt_limits(rocksdb_options_t *options, uint64_t disk_bytes)
+{
+    uint64_t hard =
+        MAX(disk_bytes, (uint64_t)rocksdb_options_get_hard_pending_compaction_bytes_limit(options));
+
+    rocksdb_options_set_soft_pending_compaction_bytes_limit(options, hard / 4);
+    rocksdb_options_set_hard_pending_compaction_bytes_limit(options, hard);
 }
 
 /* These options have no effect before rocks_blobs_configure. With RocksDB's default cutoff, every
@@ -475,11 +499,10 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         names[i] = families[i].name;
         options[i] = family_options(&families[i], write_buffer_bytes, table);
+        set_debt_limits(options[i], from->disk_bytes);
         rocksdb_options_set_disable_auto_compactions(options[i],
                                                      from->low_space || db->has_corrupt_file);
-        if (db->filters == ROCKS_FILTERS_HELD) {
-            options[i] = pin_partitions(options[i]);
-        }
+        options[i] = complete_table_options(options[i], db->filters == ROCKS_FILTERS_HELD);
     }
     db->write_buffer_bytes = write_buffer_bytes;
     set_blob_options(options[STORAGE_DATA], db);
@@ -516,6 +539,7 @@ static enum err open_as(struct rocks_db *db, enum rocks_filters filters, struct 
 {
     db->filters = filters;
     db->cache = make_cache(db);
+    rocks_db_set_compaction_threads(db->options.compactions_max);
     char *status = open_database(db, &db->options, true /* checks_files */);
     /* Without its checks, RocksDB fails only the reads that need the file. It would also skip
      * corrupt records of the WAL, and so recover no prefix of the commits. */
@@ -564,7 +588,6 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
     if (err != OK) {
         return err;
     }
-    start_compaction_threads((int)MAX(options->compactions_max, 1U));
     (void)snprintf(db->directory, sizeof(db->directory), "%s", options->directory);
     db->options = *options;
     db->has_corrupt_file = false;

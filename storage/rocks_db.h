@@ -33,6 +33,9 @@ MUST_CHECK enum err rocks_db_open(struct rocks_db *db, const struct rocks_option
  * it meanwhile. Errors are as for rocks_db_open, and the loss of any commit is ERR_CORRUPT. */
 MUST_CHECK enum err rocks_db_reopen(struct rocks_db *db, enum rocks_filters filters,
                                     struct buf *message);
+/* Set the number of compaction threads of the process, where 0 means one. A thread that is no
+ * longer needed ends after its compaction. */
+void rocks_db_set_compaction_threads(unsigned count);
 /* Return the first byte of the record `name` in STORAGE_META of a store that is not open. No file
  * is changed, but the WAL is replayed into memory. Return -1 if the record is empty, or if it or
  * the store is missing or unreadable. */

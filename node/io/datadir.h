@@ -38,6 +38,7 @@ struct datadir {
     bool needs_rewrite;          /* rocks_needs_rewrite() at the last tick. */
     uint64_t compactions_failed; /* For lack of space, as of the last tick. */
     unsigned low_space_ticks;    /* Recent ticks at which the disk was nearly full. */
+    unsigned cores;              /* That the process could use when the store was opened. */
     struct compactor compactor;
     bool is_quiesced;        /* The compactor has been released. */
     struct commit_shm *shm;  /* NULL if shared memory is unavailable. */
@@ -59,6 +60,11 @@ bool datadir_open(struct datadir *datadir, struct log *log, const struct options
 void datadir_close(struct datadir *datadir);
 /* Stop background work on the store. Call at least once before closing the store. */
 void datadir_quiesce(struct datadir *datadir);
+/* Return how many compactions may run at once: one for every two cores, as far as they fit into a
+ * sixteenth of the memory and half of the free space, and at least one. The instances of a node
+ * share `free_bytes`, which is UINT64_MAX if unknown. Pure. */
+unsigned datadir_count_compactions(const struct options *options, unsigned cores,
+                                   uint64_t free_bytes);
 /* Adapt compaction to the free disk space, which is UINT64_MAX if unknown, and remove deleted data.
  * Call about once a second. `shrinkage` is that of compactor_tick, and `feature_level` is the
  * adopted one. */

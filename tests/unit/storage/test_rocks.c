@@ -7,6 +7,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -19,6 +20,7 @@
 #include "base/prefix_filter.h"
 #include "base/prng.h"
 #include "storage/rocks_failure.h"
+#include "storage/rocks_log.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/storage_contract.h"
 #include "tests/lib/unit.h"
@@ -700,10 +702,10 @@ START_TEST(store_opens_with_a_footer_that_points_beyond_its_file)
 }
 END_TEST
 
-START_TEST(only_compaction_has_a_lower_priority)
+/* Return the number of compaction threads whose priority is lower than that of the caller. */
+static int count_compaction_threads(void)
 {
     int own = getpriority(PRIO_PROCESS, 0), lower = 0;
-    struct storage *storage = open_store();
     DIR *threads = opendir("/proc/self/task");
 
     ck_assert_ptr_nonnull(threads);
@@ -719,9 +721,82 @@ START_TEST(only_compaction_has_a_lower_priority)
         }
     }
     closedir(threads);
-    ck_assert_int_eq(lower, 1);
+    return lower;
+}
+
+START_TEST(only_compaction_has_a_lower_priority)
+{
+    int own = getpriority(PRIO_PROCESS, 0);
+    struct storage *storage = open_store();
+
+    ck_assert_int_eq(count_compaction_threads(), 1);
     ck_assert_int_eq(getpriority(PRIO_PROCESS, 0), own);
     storage_close(storage);
+}
+END_TEST
+
+static struct storage *open_on_machine(unsigned compactions_max, uint64_t disk_bytes)
+{
+    const struct rocks_options options = {.directory = directory,
+                                          .cache_bytes = 8 << 20,
+                                          .compactions_max = compactions_max,
+                                          .disk_bytes = disk_bytes,
+                                          .create = true};
+    struct storage *storage = NULL;
+    struct buf message;
+
+    buf_init(&message, ROCKS_MESSAGE_SIZE_MIN);
+    ck_assert_int_eq(rocks_open(&options, &storage, &message), OK);
+    buf_release(&message);
+    return storage;
+}
+
+START_TEST(compaction_threads_follow_the_limit_up_to_the_option)
+{
+    struct storage *storage = open_on_machine(3, 0 /* disk_bytes */);
+
+    ck_assert_int_eq(count_compaction_threads(), 3);
+    rocks_limit_compactions(storage, 1);
+    while (count_compaction_threads() != 1) { /* The C API has no event for the end of a thread. */
+        usleep(1000);
+    }
+    rocks_limit_compactions(storage, 4);
+    ck_assert_int_eq(count_compaction_threads(), 3);
+    storage_close(storage);
+}
+END_TEST
+
+/* Return whether RocksDB has recorded that it uses these limits of the compaction debt. */
+static bool has_debt_limits(uint64_t soft, uint64_t hard)
+{
+    char pattern[300], soft_line[64], hard_line[64];
+    struct buf text;
+    glob_t files;
+
+    snprintf(pattern, sizeof(pattern), "%s/OPTIONS-*", directory);
+    snprintf(soft_line, sizeof(soft_line), "soft_pending_compaction_bytes_limit=%llu\n",
+             (unsigned long long)soft);
+    snprintf(hard_line, sizeof(hard_line), "hard_pending_compaction_bytes_limit=%llu\n",
+             (unsigned long long)hard);
+    ck_assert_int_eq(glob(pattern, 0, NULL, &files), 0);
+    buf_init(&text, SIZE_MAX);
+    ck_assert(rocks_log_read_file(files.gl_pathv[files.gl_pathc - 1], &text));
+    buf_put_u8(&text, 0);
+    bool has_both = strstr((char *)text.data, soft_line) != NULL &&
+                    strstr((char *)text.data, hard_line) != NULL;
+    buf_release(&text);
+    globfree(&files);
+    return has_both;
+}
+
+START_TEST(the_limits_of_compaction_debt_grow_with_a_disk_above_256_gb)
+{
+    const uint64_t GB = 1ULL << 30;
+
+    storage_close(open_on_machine(1, 255 * GB));
+    ck_assert(has_debt_limits(64 * GB, 256 * GB));
+    storage_close(open_on_machine(1, 260 * GB));
+    ck_assert(has_debt_limits(65 * GB, 260 * GB));
 }
 END_TEST
 
@@ -1041,6 +1116,8 @@ int main(void)
     tcase_add_test(rest, store_opens_with_a_changed_bit_in_the_metadata_of_a_table);
     tcase_add_test(rest, store_opens_with_a_footer_that_points_beyond_its_file);
     tcase_add_test(rest, only_compaction_has_a_lower_priority);
+    tcase_add_test(rest, compaction_threads_follow_the_limit_up_to_the_option);
+    tcase_add_test(rest, the_limits_of_compaction_debt_grow_with_a_disk_above_256_gb);
     tcase_add_test(rest, absent_store_is_refused_unless_it_may_be_made);
     tcase_add_test(rest, file_in_place_of_the_directory_is_refused);
     tcase_add_test(rest, directory_without_permission_is_refused);

@@ -138,6 +138,27 @@ TEST(a_store_of_another_format_does_not_open)
     }
 }
 
+TEST(the_number_of_compactions_follows_the_cores_the_memory_and_the_free_space)
+{
+    const uint64_t GB = 1ULL << 30, OUTPUT = 24ULL * (32 << 20); /* Of one compaction. */
+
+    options_init(&options);
+    options.instances = 1;
+    options.memory_bytes = 64 * GB;
+    ck_assert_uint_eq(datadir_count_compactions(&options, 1, UINT64_MAX), 1);
+    ck_assert_uint_eq(datadir_count_compactions(&options, 3, UINT64_MAX), 1);
+    ck_assert_uint_eq(datadir_count_compactions(&options, 32, UINT64_MAX), 16);
+    ck_assert_uint_eq(datadir_count_compactions(&options, 32, 32 * OUTPUT), 16);
+    ck_assert_uint_eq(datadir_count_compactions(&options, 32, 32 * OUTPUT - 1), 15);
+    ck_assert_uint_eq(datadir_count_compactions(&options, 32, 0), 1);
+    options.instances = 4;
+    ck_assert_uint_eq(datadir_count_compactions(&options, 32, 32 * OUTPUT), 4);
+    options.memory_bytes = 4 * GB;
+    ck_assert_uint_eq(datadir_count_compactions(&options, 32, UINT64_MAX), 8);
+    options.memory_bytes--;
+    ck_assert_uint_eq(datadir_count_compactions(&options, 32, UINT64_MAX), 7);
+}
+
 /* Without the log line, an operator who deletes keys would not know why no space is freed. */
 TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
 {
@@ -326,4 +347,5 @@ UNIT_MAIN(an_old_store_is_deleted_only_for_its_space_and_while_its_proof_holds,
           a_store_that_may_have_been_written_is_not_replaced,
           an_opened_store_no_longer_uses_the_first_manifest,
           a_store_of_another_format_does_not_open, blob_files_are_written_only_from_feature_level_1,
+          the_number_of_compactions_follows_the_cores_the_memory_and_the_free_space,
           pausing_and_resuming_compaction_for_disk_space_is_logged)
