@@ -653,15 +653,15 @@ TEST(a_snapshot_or_a_full_disk_postpones_the_compaction_of_a_drop)
 {
     open_store();
     uint64_t full = fill(STORAGE_DATA, 0);
-    rocks_set_snapshot(storage, 1, true);
+    storage_set_snapshot(storage, 1, true);
     ck_assert_int_eq(drop(0, KEYS / 2, false), STORAGE_DROP_POSTPONED);
-    rocks_set_snapshot(storage, 2, true);
+    storage_set_snapshot(storage, 2, true);
     ck_assert_int_eq(rocks_compact(storage), OK);
     ck_assert(!rocks_has_due_drop(storage, true /* has_space */));
     ck_assert_uint_eq(count_keys(0, KEYS, 1), KEYS);
     ck_assert_uint_eq(count_keys(0, KEYS, 2), KEYS / 2);
     put(STORAGE_DATA, 0, VALUE_SIZE); /* The partition has returned. */
-    rocks_set_snapshot(storage, 1, false);
+    storage_set_snapshot(storage, 1, false);
     ck_assert(!rocks_has_due_drop(storage, false /* has_space */));
     ck_assert_int_eq(drop(0, KEYS / 2, true), STORAGE_DROP_POSTPONED);
     compact_drops(); /* The later snapshot does not hold it up. */
