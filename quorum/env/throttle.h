@@ -7,7 +7,8 @@
  * The time of a turn is the time that elapses on this node: the wait for its disk reads, and the
  * iterations of the event loop that process and commit the result. Both take longer on a busy
  * node, so the work slows down as the clients need more, but it never stops. Round trips and syncs
- * do not count, because the node is free meanwhile.
+ * do not count, because the node is free meanwhile. Nor does the time of the workers of a fill,
+ * which read and write sequentially, within transfer-bytes-per-second.
  *
  * Work on one node can delay the clients of any node, so a working node asks for them:
  *

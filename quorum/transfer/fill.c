@@ -39,7 +39,6 @@ struct copy {
     struct buf after;  /* The last key that has arrived. */
     bool has_chunk, has_last_chunk;
     unsigned pieces_count; /* With the worker. */
-    uint64_t loading_ns;   /* Since when the worker has had the oldest of them. */
 
     struct dotset vector; /* The sender's, like `checksum`. */
     uint64_t checksum;
@@ -214,9 +213,7 @@ static void load(struct fill *fill, const struct fill_piece *piece)
 {
     const struct quorum_io *io = &fill->all->env->options.io;
 
-    if (fill->copy->pieces_count++ == 0) {
-        fill->copy->loading_ns = fill->all->env->now.ns;
-    }
+    fill->copy->pieces_count++;
     fill->is_dirty = true;
     io->load(io->context, piece);
 }
@@ -393,12 +390,12 @@ void fill_on_report(struct transfers *transfers, const struct fill_report *repor
 
     ASSERT(copy->pieces_count > 0);
     copy->pieces_count--;
-    throttle_charge(transfers->env, copy->loading_ns);
-    copy->loading_ns = transfers->env->now.ns;
-    transfer_schedule_by(&transfers->schedule, 0);
+    throttle_charge(transfers->env, transfers->env->now.ns);
     if (fill->phase != FILL_COPYING) {
+        transfer_schedule_by(&transfers->schedule, 0);
         return;
     }
+    transfer_schedule_copies(&transfers->schedule);
     if (report->store_is_behind) {
         fill->resume_ns = transfers->env->now.ns + PAUSE_MS * NS_PER_MS;
     }
@@ -485,7 +482,9 @@ static void on_chunk(struct fill *fill, const struct message_chunk *chunk)
     buf_clear(&copy->after);
     buf_put_bytes(&copy->after, chunk->last);
     env->stats.transfer_batches_received++;
+    throttle_charge(env, env->now.ns);
     throttle_end(&transfers->receives, chunk->records.size / 1024);
+    transfer_schedule_copies(&transfers->schedule);
 }
 
 static void on_response(struct pending_request *pending, uint16_t from,
@@ -499,9 +498,9 @@ static void on_response(struct pending_request *pending, uint16_t from,
         return;
     }
     forget_request(fill);
-    transfer_schedule_by(&transfers->schedule, 0);
     if (message->type == MESSAGE_REFUSE) {
         enum refuse_reason reason = message->refusal.reason;
+        transfer_schedule_by(&transfers->schedule, 0);
         if (reason == REFUSE_BUSY || reason == REFUSE_EPOCH) {
             fill->resume_ns = env->now.ns + PAUSE_MS * NS_PER_MS;
         } else {
@@ -513,6 +512,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
     env->stats.transfer_bytes_received += bytes;
     env->stats.transfer_bytes_by_reason[transfer_of(fill)->kind->reason] += bytes;
     if (fill->phase == FILL_ASKING) {
+        transfer_schedule_by(&transfers->schedule, 0);
         on_digests(fill, message->chunk.digests);
     } else {
         on_chunk(fill, &message->chunk);
@@ -691,6 +691,17 @@ void fill_step(struct transfers *transfers, uint16_t partition, bool may_request
     } else {
         request_chunk(fill);
     }
+}
+
+bool fill_is_copying(const struct transfers *transfers, uint32_t number, uint16_t *partition)
+{
+    const struct fill *fill = transfers->fills.by_number[number];
+
+    if (fill == NULL || fill->phase != FILL_COPYING) {
+        return false;
+    }
+    *partition = fill->partition;
+    return true;
 }
 
 bool fill_is_comparing(const struct transfers *transfers, uint16_t partition)

@@ -61,6 +61,8 @@ void fill_on_transfer_end(struct transfers *transfers, uint16_t partition);
  * only while that is below `comparisons_max`. */
 void fill_step(struct transfers *transfers, uint16_t partition, bool may_request,
                unsigned *comparisons, unsigned comparisons_max);
+/* Return true if a fill is copying into the load `number`, and set `partition` to its vnode's. */
+bool fill_is_copying(const struct transfers *transfers, uint32_t number, uint16_t *partition);
 /* Return true if the vnode has a fill that waits for the digests of a source. */
 bool fill_is_comparing(const struct transfers *transfers, uint16_t partition);
 /* Handle the result of io.load, which is borrowed. */

@@ -9,10 +9,16 @@
 
 enum { DECODE_ARENA_SIZE = 4096 };
 
-/* What the records so far say about the next one. */
+/* The record with the highest timestamp of a database. */
+struct newest {
+    uint64_t timestamp;
+    struct quorum_scanned record; /* The key is empty if the record is noted for another reason. */
+};
+
+/* What is known about the records so far. */
 struct seen {
-    struct collection_id collection;           /* Of the last page. */
-    uint64_t timestamps[KEY_DATABASE_ALL + 1]; /* The highest. Internal databases share the last. */
+    struct collection_id collection;            /* Of the last page. */
+    struct newest newest[KEY_DATABASE_ALL + 1]; /* Internal databases share the last. */
 };
 
 struct fill_piece *fill_piece_copy(const struct fill_piece *piece, struct arena *arena)
@@ -34,16 +40,27 @@ bool fill_record_awaits_end(struct bytes key, const struct object *object,
            object_has_unapplied(object, vector);
 }
 
-/* Return true if no earlier record of the key's database has so high a timestamp. */
-static bool is_newest(struct seen *seen, struct bytes key, const struct object *object)
+static void track_newest(struct seen *seen, struct quorum_scanned record,
+                         const struct object *object, bool is_noted)
 {
-    uint64_t *highest = &seen->timestamps[MIN(key_database(key), (uint8_t)KEY_DATABASE_ALL)];
-    uint64_t before = *highest;
+    struct newest *it = &seen->newest[MIN(key_database(record.key), (uint8_t)KEY_DATABASE_ALL)];
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        *highest = MAX(*highest, object->versions[i].timestamp);
+        if (object->versions[i].timestamp > it->timestamp) {
+            it->timestamp = object->versions[i].timestamp;
+            it->record = is_noted ? (struct quorum_scanned){0} : record;
+        }
     }
-    return *highest > before;
+}
+
+/* The hybrid clock and the undo of flushes need the highest timestamps. */
+static void note_newest(const struct seen *seen, struct fill_report *report)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(seen->newest); i++) {
+        if (seen->newest[i].record.key.size > 0) {
+            report->noted[report->noted_count++] = seen->newest[i].record;
+        }
+    }
 }
 
 /* Return true for the first page of a collection, which is its descriptor unless that is gone. */
@@ -59,15 +76,11 @@ static bool begins_collection(struct seen *seen, struct bytes key)
     return true;
 }
 
-/* The hybrid clock and the undo of flushes need the highest timestamps, and the collector of pages
- * needs each collection. */
+/* The collector of pages needs each collection. */
 static bool must_note(const struct fill_piece *piece, struct seen *seen, struct bytes key,
                       const struct object *object)
 {
-    bool is_new = is_newest(seen, key, object);
-
-    is_new |= begins_collection(seen, key);
-    return is_new || piece->notes_all ||
+    return begins_collection(seen, key) || piece->notes_all ||
            (sweep_schedule_concerns(object) && !MUTANT(fill_skips_due_entries)) ||
            fill_record_awaits_end(key, object, &piece->vector);
 }
@@ -118,11 +131,14 @@ static bool check_records(const struct fill_piece *piece, struct fill_report *re
         summary_add_record(record.key, &object,
                            &report->sums[key_slot(record.key) - report->first_slot],
                            &report->counts);
-        if (must_note(piece, &seen, record.key, &object)) {
+        bool is_noted = must_note(piece, &seen, record.key, &object);
+        if (is_noted) {
             report->noted[report->noted_count++] = record;
         }
+        track_newest(&seen, record, &object, is_noted);
         add_entries(report, record, arena);
     }
+    note_newest(&seen, report);
     return true;
 }
 

@@ -104,7 +104,7 @@ static void on_scan(void *context, uint64_t number, enum err err,
     bool is_current = stream->scanned_request == stream->request;
 
     stream->scanned_request = 0;
-    throttle_charge(transfers->env, stream->scan_began_ns);
+    throttle_charge(transfers->env, transfers->env->now.ns);
     if (stream->state == STREAM_CLOSING) {
         stream_close(transfers, stream);
     } else if (err != OK) {
@@ -140,7 +140,6 @@ static void scan_if_due(struct transfers *transfers, struct fill_stream *stream)
     transfer_limit_range(env, &range, stream->units_max, transfer_send_bytes_max(transfers, bytes));
     range.entries_max = env->config->transfer_chunk_keys; /* Only their size costs time here. */
     stream->scanned_request = stream->request;
-    stream->scan_began_ns = env->now.ns;
     uint32_t number = number_of(transfers, stream);
     range_scan_packed(env, number, (struct scan_waiter){on_scan, transfers, number}, range);
 }

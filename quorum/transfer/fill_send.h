@@ -39,7 +39,6 @@ struct fill_stream {
     uint32_t units_max;
 
     uint64_t scanned_request; /* The request for which a scan is in flight, or 0. */
-    uint64_t scan_began_ns;
 };
 
 struct fill_sender {

@@ -20,6 +20,11 @@ void transfer_schedule_by(struct transfer_schedule *schedule, uint64_t at_ns)
     timer_set_by(schedule->env->background, schedule->timer, at_ns);
 }
 
+void transfer_schedule_copies(struct transfer_schedule *schedule)
+{
+    timer_set_by(schedule->env->background, schedule->timer, 0);
+}
+
 void transfer_schedule_after_sync(struct transfer_schedule *schedule)
 {
     schedule->waits_for_sync = true;

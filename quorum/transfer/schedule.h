@@ -21,6 +21,9 @@ void transfer_schedule_init(struct transfer_schedule *schedule, struct env *env,
                             struct timer *timer);
 /* Ask for a step by the monotonic time `at_ns`; 0 means at once. */
 void transfer_schedule_by(struct transfer_schedule *schedule, uint64_t at_ns);
+/* Ask for a step of only the fills that are copying. Each of their chunks needs two, and a step of
+ * all transfers would cost more than the chunk. */
+void transfer_schedule_copies(struct transfer_schedule *schedule);
 /* Ask for a step as soon as another batch is durable. */
 void transfer_schedule_after_sync(struct transfer_schedule *schedule);
 /* Return true if the throttle permits more work now. Otherwise ask for a step when it does. */

@@ -341,6 +341,19 @@ static void step_all(struct transfers *transfers)
     }
 }
 
+static void step_copying_fills(struct transfers *transfers)
+{
+    unsigned comparisons = 0;
+    uint16_t partition;
+
+    for (uint32_t number = 0; number < FILLS_MAX; number++) {
+        if (fill_is_copying(transfers, number, &partition)) {
+            fill_step(transfers, partition, may_request(transfers->by_partition[partition]),
+                      &comparisons, 0);
+        }
+    }
+}
+
 static bool is_receiving(const struct transfers *transfers)
 {
     return transfers->catching_up_count + transfers->moving_count + transfers->fills.count > 0;
@@ -361,6 +374,7 @@ static void run_due(struct transfers *transfers)
 {
     transfer_send_step(transfers);
     if (!transfer_schedule_begin_step(&transfers->schedule)) {
+        step_copying_fills(transfers);
         return;
     }
     if (is_receiving(transfers)) {
