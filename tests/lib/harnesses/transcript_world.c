@@ -442,6 +442,9 @@ void world_init(struct world *world, struct buf *out)
     cluster_init(&world->cluster, WORLD_NODES_MAX);
     world->cluster.hooks = (struct cluster_hooks){route, step, on_effect};
     world->cluster.options->partitions = 1;
+    /* A few keys are merged in any case. Without the question for a fill, that is easier to read.
+     */
+    world->cluster.options->transfer_fill_min_bytes = 0;
     arena_init(&world->memory, 4096);
     arena_init(&world->step, 4096);
     for (unsigned i = 0; i < WORLD_NODES_MAX; i++) {
