@@ -25,6 +25,11 @@
     X(pages_of_a_scan_make_the_whole)                                                              \
     X(scan_steps_over_what_was_deleted)                                                            \
     X(scanned_entries_outlive_the_next_commit)                                                     \
+    X(packed_scan_has_one_entry)                                                                   \
+    X(snapshot_of_a_fill_keeps_its_instant)                                                        \
+    X(load_adds_records_and_payloads)                                                              \
+    X(load_refuses_a_range_that_has_a_key)                                                         \
+    X(first_part_discards_an_unfinished_load)                                                      \
     X(counters_count)
 
 /* Run a get and return its result, with the value in `buf`. */
@@ -413,6 +418,127 @@ static inline void scanned_entries_outlive_the_next_commit(struct storage *stora
     ASSERT(bytes_equal(entries[1].key, bytes_of("d")));
     ASSERT(bytes_equal(entries[1].value, bytes_of("2222")));
     arena_release(&arena);
+}
+
+/* Expect a packed scan to end with the key `last`, and to hold `packed`. */
+static inline void contract_scan_packed(struct storage *storage, struct storage_range range,
+                                        const char *last, const char *packed, bool more_expected)
+{
+    struct arena arena;
+    struct storage_entry *entries;
+    size_t count;
+    bool more;
+
+    arena_init(&arena, 1024);
+    range.is_packed = true;
+    ASSERT(storage_scan(storage, &range, &arena, &entries, &count, &more) == OK);
+    ASSERT(count == (last != NULL));
+    ASSERT(last == NULL || bytes_equal(entries[0].key, bytes_of(last)));
+    ASSERT(last == NULL || bytes_equal(entries[0].value, bytes_of(packed)));
+    ASSERT(more == more_expected);
+    arena_release(&arena);
+}
+
+static inline void packed_scan_has_one_entry(struct storage *storage)
+{
+    struct storage_range range = contract_range("", "");
+
+    contract_scan_packed(storage, range, NULL, NULL, false);
+    contract_put(storage, "k", "vv");
+    contract_put(storage, "ll", "w");
+    contract_commit(storage);
+    contract_scan_packed(storage, range, "ll", "\1k\2vv\2ll\1w", false);
+    range.entries_max = 1;
+    contract_scan_packed(storage, range, "k", "\1k\2vv", true);
+}
+
+static inline void snapshot_of_a_fill_keeps_its_instant(struct storage *storage)
+{
+    struct storage_range first = contract_range("", ""), last = first;
+
+    first.snapshot = STORAGE_SNAPSHOTS_MAX + 1;
+    last.snapshot = STORAGE_SNAPSHOTS_MAX + STORAGE_FILL_SNAPSHOTS_MAX;
+    contract_put(storage, "k", "v");
+    contract_put(storage, "l", "v");
+    contract_commit(storage);
+    contract_put(storage, "k", "w");
+    contract_put(storage, "m", "w");
+    storage_delete(storage, STORAGE_DATA, bytes_of("l"));
+    storage_set_snapshot(storage, first.snapshot, true); /* The open batch is not in it. */
+    contract_commit(storage);
+    storage_set_snapshot(storage, last.snapshot, true);
+    contract_scan_packed(storage, first, "l", "\1k\1v\1l\1v", false);
+    storage_set_snapshot(storage, first.snapshot, false);
+    contract_scan_packed(storage, last, "m", "\1k\1w\1m\1w", false);
+    storage_set_snapshot(storage, first.snapshot, true);
+    contract_scan_packed(storage, first, "m", "\1k\1w\1m\1w", false);
+}
+
+/* Add the space-separated keys, with the value "loaded", to `part`, and load it. A key that begins
+ * with a digit is that of a record, and one that begins with a letter that of a payload. */
+static inline enum err contract_load(struct storage *storage, struct storage_load part,
+                                     const char *keys)
+{
+    struct storage_entry entries[16];
+    bool is_behind;
+
+    for (part.entries = entries; *keys != '\0'; keys += strspn(keys, " ")) {
+        struct bytes key = {(const uint8_t *)keys, strcspn(keys, " ")};
+        ASSERT(part.entries_count < ARRAY_COUNT(entries));
+        entries[part.entries_count++] = (struct storage_entry){key, bytes_of("loaded")};
+        keys += key.size;
+    }
+    return storage_load(storage, &part, &is_behind);
+}
+
+static const struct storage_load CONTRACT_FIRST = {.is_first = true};
+static const struct storage_load CONTRACT_LAST = {.is_last = true};
+static const struct storage_load CONTRACT_WHOLE = {.is_first = true, .is_last = true};
+
+static inline void load_adds_records_and_payloads(struct storage *storage)
+{
+    struct storage_load other = {.number = STORAGE_LOADS_MAX - 1, .is_first = true};
+
+    contract_put(storage, "10", "v");
+    contract_put(storage, "30", "v"); /* Between the records of the load and their payloads. */
+    contract_commit(storage);
+    ASSERT(contract_load(storage, CONTRACT_FIRST, "20 r0 21") == OK);
+    ASSERT(contract_load(storage, other, "40") == OK);
+    ASSERT(contract_load(storage, (struct storage_load){0}, "22 r2") == OK);
+    ASSERT(contract_load(storage, CONTRACT_LAST, "") == OK);
+    other = (struct storage_load){.number = other.number, .is_last = true};
+    ASSERT(contract_load(storage, other, "41") == OK);
+    contract_scan(storage, contract_range("", ""), "10 20 21 22 30 40 41 r0 r2", false);
+    contract_expect(storage, bytes_of("21"), "loaded");
+
+    contract_put(storage, "21", "later");
+    storage_delete(storage, STORAGE_DATA, bytes_of("r0"));
+    contract_commit(storage);
+    contract_expect(storage, bytes_of("21"), "later");
+    contract_expect(storage, bytes_of("r0"), NULL);
+}
+
+static inline void load_refuses_a_range_that_has_a_key(struct storage *storage)
+{
+    contract_put(storage, "21", "v");
+    contract_commit(storage);
+    ASSERT(contract_load(storage, CONTRACT_WHOLE, "20 21 22") == ERR_IO);
+    contract_expect(storage, bytes_of("21"), "v");
+
+    contract_put(storage, "10", "v");
+    contract_commit(storage);
+    ASSERT(storage_sync(storage) == OK);
+    ASSERT(contract_load(storage, CONTRACT_WHOLE, "30") == OK);
+    contract_scan(storage, contract_range("", ""), "10 21 30", false);
+}
+
+static inline void first_part_discards_an_unfinished_load(struct storage *storage)
+{
+    ASSERT(contract_load(storage, CONTRACT_FIRST, "25 r5") == OK);
+    ASSERT(contract_load(storage, CONTRACT_WHOLE, "20") == OK);
+    ASSERT(contract_load(storage, CONTRACT_FIRST, "30") == OK);
+    ASSERT(contract_load(storage, CONTRACT_WHOLE, "") == OK);
+    contract_scan(storage, contract_range("", ""), "20", false);
 }
 
 static inline void counters_count(struct storage *storage)
