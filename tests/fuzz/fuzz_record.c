@@ -5,10 +5,13 @@
  * - decoding and re-encoding yields the same bytes, so each value has one encoding;
  * - truncated or bit-flipped input is rejected without side effects;
  * - a record's versions can be ranked, expired, dropped and re-encoded;
+ * - a fill accepts exactly the records that can be decoded;
  * - dot sets obey the laws of sets. */
 #include "base/hash.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
+#include "quorum/transfer/fill_piece.h"
+#include "ring/slot.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_object.h"
 
@@ -130,6 +133,28 @@ static void check_record(struct bytes record)
     arena_release(&arena);
 }
 
+/* Let a fill check the bytes as a whole piece, and as the only record of one. */
+static void check_piece(uint8_t *data, size_t size)
+{
+    struct fill_piece piece = {.records = {data, size}, .end_slot = SLOTS_COUNT};
+    struct arena arena;
+    struct object object;
+
+    arena_init(&arena, 1024);
+    (void)fill_piece_check(&piece, &arena);
+    piece.last = key_encode(&arena, 0, KEY);
+    fuzz_put_checksum(data, size, piece.last);
+    struct buf packed = arena_buf(&arena, piece.last.size + size + 20);
+    buf_put_varint(&packed, piece.last.size);
+    buf_put_bytes(&packed, piece.last);
+    buf_put_varint(&packed, size);
+    buf_put(&packed, data, size);
+    piece.records = buf_bytes(&packed);
+    ASSERT((fill_piece_check(&piece, &arena)->err == OK) ==
+           (object_decode((struct bytes){data, size}, piece.last, &arena, &object) == OK));
+    arena_release(&arena);
+}
+
 /* ---- Keys and dot sets ---- */
 
 static void check_key(struct bytes key)
@@ -222,6 +247,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     case MODE_CHECKED_RECORD:
         fuzz_put_checksum(bytes, input.size, KEY);
         check_record((struct bytes){bytes, input.size});
+        check_piece(bytes, input.size);
         break;
     case MODE_KEY:
         check_any_key(bytes, input.size);

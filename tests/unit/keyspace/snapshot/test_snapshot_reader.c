@@ -509,6 +509,32 @@ static void rejoin_c(struct snapshot_description *description)
     }
 }
 
+/* C is joining, and had no records when the snapshots were taken. */
+static void empty_c(struct snapshot_description *description)
+{
+    rejoin_c(description);
+    for (unsigned p = 0; description->member == C && p < TXN_CLUSTER_PARTITIONS; p++) {
+        description->partitions[p].vector.count = description->partitions[p].stored.count = 0;
+    }
+}
+
+/* A store shows the files of a fill to its older snapshots. Here, C has a key that way. */
+TEST(records_that_a_fill_loads_after_the_snapshot_are_not_read)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct backup backup;
+
+    backup_init(&backup, cluster, (struct plan){.edit = empty_c});
+    ck_assert(await(cluster, set(cluster, A, "z", "1"))->ok);
+    collect(cluster, A, "z");
+    collect(cluster, B, "z");
+    ck_assert(backup_scan(&backup));
+    ck_assert_mem_eq(backup.values, BEFORE, sizeof(backup.values));
+    ck_assert_int_eq(backup_get(&backup, txn_cluster_key(cluster, "z")), '-');
+    backup_release(&backup);
+    txn_cluster_free(cluster);
+}
+
 TEST(a_locked_write_does_not_revive_a_key_that_was_deleted_since)
 {
     struct txn_cluster *cluster = cluster_with_x_and_y(3);
@@ -1053,4 +1079,5 @@ UNIT_MAIN(values_come_from_the_nearest_copy_and_only_differences_from_the_others
           a_reader_tells_whether_it_has_lost_a_source,
           a_malformed_repeated_or_foreign_description_is_refused,
           one_wrong_clock_does_not_move_the_time_of_a_snapshot,
-          a_handoff_needs_both_sets_in_the_latest_epoch)
+          a_handoff_needs_both_sets_in_the_latest_epoch,
+          records_that_a_fill_loads_after_the_snapshot_are_not_read)
