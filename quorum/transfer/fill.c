@@ -15,9 +15,11 @@
 #include "ring/membership/feature_level.h"
 
 enum {
-    REQUEST_TIMEOUT_MS = 10000,       /* Long, because a throttled sender responds late. */
-    SENDER_DOWN_MS = 5000,            /* A sender that is not live is awaited for so long. */
-    PAUSE_MS = 100,                   /* After the sender was busy, or the store was behind. */
+    REQUEST_TIMEOUT_MS = 10000, /* Long, because a throttled sender responds late. */
+    SENDER_DOWN_MS = 5000,      /* A sender that is not live is awaited for so long. */
+    PAUSE_MS = 100,             /* After the sender was busy, or the store was behind. */
+    /* A paused copy ends after this time, shortly before the sender would end its stream. */
+    PAUSED_MAX_MS = 25000,
     PIECES_MAX = 2,                   /* A fill requests no chunk while the worker has so many. */
     KEPT_BYTES_MAX = 4 * 1024 * 1024, /* Of the records that wait for the end of the fill. */
     KEPT_ARENA_SIZE = 4096,
@@ -669,6 +671,15 @@ static bool sender_is_ready(struct fill *fill)
     return false;
 }
 
+/* A long pause is no fault of the sender, which may be asked again afterwards. The copy also gives
+ * up its load meanwhile, which a rebuild may need. */
+static bool is_paused_too_long(const struct fill *fill)
+{
+    return fill->phase == FILL_COPYING && fill->all->paused &&
+           transfer_of(fill)->kind->is_handoff &&
+           fill->all->env->now.ns - fill->requested_ns >= PAUSED_MAX_MS * NS_PER_MS;
+}
+
 void fill_step(struct transfers *transfers, uint16_t partition, bool may_request,
                unsigned *comparisons, unsigned comparisons_max)
 {
@@ -676,6 +687,10 @@ void fill_step(struct transfers *transfers, uint16_t partition, bool may_request
 
     if (fill->phase == FILL_STOPPING || fill->phase == FILL_DROPPING) {
         clean_up(fill);
+        return;
+    }
+    if (is_paused_too_long(fill)) {
+        stop(fill, FILL_END_CLOSED);
         return;
     }
     if ((fill->sender != QUORUM_MEMBER_NONE && !sender_is_ready(fill)) || !may_request) {
