@@ -262,6 +262,14 @@ KILLED_BY = {
     "rebuild_waits_for_any_record": "a_rebuild_waits_only_for_its_own_records",
     "lost_keys_not_stored": "a_restarted_rebuild_waits_only_for_its_own_records",
     "transfer_trusts_disk": "a_transfer_beside_a_silently_lost_record",
+    "fill_counts_early_refusal": "a_first_refusal_of_a_filling_replica_does_not_count",
+    "fill_loads_unrecorded": "a_fill_waits_until_its_record_is_durable",
+    "fill_survives_restart": "a_start_drops_an_unfinished_fill",
+    "fill_sends_unsynced": "a_fill_waits_until_its_snapshot_is_durable",
+    "fill_trusts_disk": "a_fill_from_a_source_that_has_lost_a_record",
+    "fill_skips_due_entries": "keys_expire_during_a_fill",
+    "fill_loses_due_entries": "keys_expire_during_a_fill",
+    "fill_ignores_locks": "a_join_waits_for_the_votes_of_its_fill",
 }
 
 
