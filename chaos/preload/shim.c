@@ -14,6 +14,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -178,6 +179,9 @@ enum shim_verdict shim_judge(enum shim_class class, const char *call, int fd, co
         return SHIM_GO_ON;
     }
     injected(call, fd, path);
+    if (shim.control->fault == SHIM_FAULT_CUT) {
+        (void)kill(getpid(), SIGKILL);
+    }
     shim.is_full = shim.control->fault == SHIM_FAULT_FULL;
     if (shim.control->fault == SHIM_FAULT_SHORT || shim.is_full) {
         return SHIM_HALVE;

@@ -44,6 +44,7 @@ enum shim_fault {
     SHIM_FAULT_SHORT, /* It writes half of what it is given, this once. */
     SHIM_FAULT_FULL,  /* It writes half; all later writes and creations fail. */
     SHIM_FAULT_STAYS, /* It and all later calls of its class fail with `error`. */
+    SHIM_FAULT_CUT,   /* The process is killed before the call, as by a power failure. */
 };
 
 struct shim_control {

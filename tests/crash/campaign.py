@@ -15,7 +15,7 @@ import tempfile
 import time
 
 from chaos.support.checks import Failed
-from tests.crash import cuts, faults
+from tests.crash import cuts, faults, fills
 from tests.crash.rig import Rig
 
 TOLD_S = 30
@@ -95,7 +95,11 @@ def work(pipe, programs, directory):
 def do(rig, what, argument):
     """Run one job: a fault in --fault syntax, a scenario by its seed, or the listing of all faults."""
     if what == "list":
-        return faults.every_fault(rig, argument)
+        return fills.every_fault(rig, argument) + faults.every_fault(rig, argument)
+    if what == "list fills":
+        return fills.every_fault(rig, argument)
+    if what == "fault" and fills.has_fault(argument):
+        return fills.inject_named(rig, argument)
     if what == "fault":
         # One audit suffices; other jobs fail the same call.
         return faults.inject_named(rig, argument, audits=1)
@@ -105,8 +109,9 @@ def do(rig, what, argument):
 class Campaign:
     """Assigns jobs to workers and records the progress."""
 
-    def __init__(self, programs, record, minutes):
+    def __init__(self, programs, record, minutes, only_fills):
         self.programs, self.record = programs, record
+        self.listing = "list fills" if only_fills else "list"  # The job that begins a round.
         self.lanes = {}  # Busy workers, by pipe.
         self.problems = []
         self.counts = collections.Counter()  # Of this run. The record has those of the round.
@@ -120,8 +125,8 @@ class Campaign:
         record = self.record
         if time.monotonic() > self.end or len(self.problems) >= PROBLEMS_MAX:
             return None
-        if not record["left"] and not self.at_work("list"):
-            return "list", record["round"] + 1
+        if not record["left"] and not self.at_work(self.listing):
+            return self.listing, record["round"] + 1
         self.since_story += 1
         if record["left"] and (self.since_story <= FAULTS_PER_STORY or time.monotonic() > self.end - STORY_S):
             return "fault", record["left"].pop()
@@ -148,7 +153,7 @@ class Campaign:
             print(f"FAILED --{what} {argument}: {problem}", flush=True)
             if what == "fault":
                 record["failed"].append(argument)
-        elif what == "list":
+        elif what == self.listing:
             self.tell()
             for outcome, how in sorted(record["outcomes"].items()):
                 print(f"   {outcome} ({how})")

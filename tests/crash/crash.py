@@ -13,7 +13,7 @@ import shutil
 import tempfile
 
 from chaos.support.checks import Failed, check, count
-from tests.crash import cuts, faults
+from tests.crash import cuts, faults, fills
 from tests.crash.campaign import Campaign, Record
 from tests.crash.rig import DELETE_SHARE, Broken, Rig
 from tests.support.cases import main
@@ -46,6 +46,7 @@ def parse():
         "--lanes", type=int, default=2 * os.cpu_count(), help="number of nodes that the campaign tests in parallel"
     )
     parser.add_argument("--record", default="crash-campaign.json", help="file that stores the campaign's progress")
+    parser.add_argument("--fills", action="store_true", help="give new rounds only the faults of fills")
     parser.add_argument("--fault", help="replay one fault, as named in a failure report")
     parser.add_argument("--story", type=int, help="replay the power failure scenario with this seed")
     return parser.parse_args()
@@ -88,6 +89,7 @@ def sample(rig, given):
     """Run the sample for `./dev test --all`."""
     for fault in faults.SAMPLE:
         faults.inject_named(rig, fault)
+    fills.inject_named(rig, fills.SAMPLE)
     for seed in range(given.seed, given.seed + STORIES):
         one_story(rig, seed)
     transactions_survive_in_every_mode(rig, given.seed)
@@ -119,7 +121,7 @@ def body():
     place = IN_MEMORY if os.access(IN_MEMORY, os.W_OK) else None
     programs = given.ringfort, given.shim, given.mutants
     if given.minutes:
-        campaign = Campaign(programs, Record(given.record), given.minutes)
+        campaign = Campaign(programs, Record(given.record), given.minutes, given.fills)
         problems = campaign.run(given.lanes, place)
         for name in ("power_cuts", "injections"):
             count(f"crash_{name}", campaign.counts[name])
@@ -128,7 +130,7 @@ def body():
     rig = Rig(*programs, tempfile.mkdtemp(prefix="ringfort-crash-", dir=place))
     try:
         if given.fault:
-            faults.inject_named(rig, given.fault)
+            (fills if fills.has_fault(given.fault) else faults).inject_named(rig, given.fault)
             print(f"   {rig.outcomes}", flush=True)
         elif given.story:
             one_story(rig, given.story)

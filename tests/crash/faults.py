@@ -84,6 +84,17 @@ def file_kind(words):
     return f"{call} {name}"
 
 
+def check_message(machine, line):
+    """Check that the error line gives the path, the cause and the remedy."""
+    reason = ERRORS[machine.control.error]
+    check(machine.data in line, f"no directory in: {line}")
+    # Excuse: The log may omit the cause of a disk error if RocksDB does not pass it on. For example, RocksDB probes
+    # direct I/O with a temporary file and reports any failure as unsupported.
+    lost = ("cause unknown", "Direct I/O is not supported")
+    check(reason in line or any(message in line for message in lost), f"no reason in: {line}")
+    check(any(advice in line for advice in ADVICE), f"no advice in: {line}")
+
+
 class Trial:
     """One run of a scene with at most one fault."""
 
@@ -178,23 +189,13 @@ class Trial:
             return "continued"
         if process.returncode != 1 or len(errors) != 1:
             raise Broken(f"exit status {process.returncode}, {len(errors)} lines say why:\n{tail(machine.log)}")
-        self.check_message(errors[0])
+        check_message(machine, errors[0])
         if self.machine.control.fault == FAULTS.index("error") and all(map(self.is_merge, self.failed_calls())):
             raise Broken(f"a compaction without disk space stopped the node:\n{errors[0]}")
         late = self.load.acknowledged_late if self.load else 0
         if late > 0 and LOG_FILES.fullmatch((self.failed_calls() or [""])[0]):
             raise Broken(f"{late} writes acknowledged after {self.failed_calls()[0]} failed")
         return "stopped"
-
-    def check_message(self, line):
-        """Check that the error line gives the path, the cause and the remedy."""
-        reason = ERRORS[self.machine.control.error]
-        check(self.machine.data in line, f"no directory in: {line}")
-        # Excuse: The log may omit the cause of a disk error if RocksDB does not pass it on. For example, RocksDB probes
-        # direct I/O with a temporary file and reports any failure as unsupported.
-        lost = ("cause unknown", "Direct I/O is not supported")
-        check(reason in line or any(message in line for message in lost), f"no reason in: {line}")
-        check(any(advice in line for advice in ADVICE), f"no advice in: {line}")
 
     def audit(self, what, audits):
         """Restart without the fault on the resulting disk and on power failure variants, and audit

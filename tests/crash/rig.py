@@ -24,7 +24,7 @@ from chaos.support.shim import Control
 from tests.crash import powercut
 
 CLASSES = ("write", "sync", "name")
-FAULTS = ("error", "short", "full", "stays")
+FAULTS = ("error", "short", "full", "stays", "cut")
 PATIENCE_S = 150  # Detects hangs only. This test does not check speed.
 CONNECTIONS = 4
 DELETE_SHARE = 0.1
@@ -106,6 +106,7 @@ class Machine(Node):
 
     def __init__(self, rig, name, options=None):
         self.rig = rig
+        self.port = rig.port
         self.home = os.path.join(rig.directory, name)
         self.root = os.path.join(self.home, "disk")
         self.data = os.path.join(self.root, "made", "data")
@@ -146,7 +147,7 @@ class Machine(Node):
         # (node/io/ballast.h).
         options = {
             "data-dir": self.data,
-            "client-listen": f"127.0.0.1:{self.rig.port}",
+            "client-listen": f"127.0.0.1:{self.port}",
             "peer-listen": "off",
             "partitions": 16,
             "disk-reserve": 0,
@@ -167,7 +168,7 @@ class Machine(Node):
         deadline = time.monotonic() + PATIENCE_S
         while self.is_running():
             try:
-                with Connection(self.rig.port, 5) as connection:
+                with Connection(self.port, 5) as connection:
                     if connection.info().get("serving") == "1":
                         return True
             except (OSError, AttributeError):
@@ -185,7 +186,7 @@ class Machine(Node):
     def compact(self):
         """Compact the store, which also collects the garbage of blob files. Return when that has ended, or the node has."""
         deadline = time.monotonic() + PATIENCE_S
-        with contextlib.suppress(OSError), Connection(self.rig.port, PATIENCE_S) as connection:
+        with contextlib.suppress(OSError), Connection(self.port, PATIENCE_S) as connection:
             connection.call("RF.COMPACT", "START")
             while b"running" in list(connection.call("RF.COMPACT", "STATUS")):
                 check(time.monotonic() < deadline, f"the compaction does not end:\n{tail(self.log)}")
@@ -248,7 +249,7 @@ class Machine(Node):
 
 
 class Rig:
-    """Holds the machines, runs one node at a time, and collects statistics."""
+    """Holds the machines, runs one node at a time (fills.py: two), and collects statistics."""
 
     def __init__(self, ringfort, shim, mutants, directory):
         self.ringfort, self.shim, self.mutants, self.directory = ringfort, shim, mutants, directory
@@ -292,7 +293,7 @@ class Rig:
 
 def read_all(machine, truth, position, what):
     keys = list(truth.keys)
-    with Connection(machine.rig.port, PATIENCE_S) as connection:
+    with Connection(machine.port, PATIENCE_S) as connection:
         for index in range(0, len(keys), 500):
             part = keys[index : index + 500]
             for key, value in zip(part, connection.pipeline([("GET", key) for key in part])):
@@ -354,7 +355,7 @@ class Load:
     def run(self, rounds, until=lambda: False):
         """Return True when all rounds were done, False when the node has gone."""
         try:
-            self.connections = [Connection(self.machine.rig.port, PATIENCE_S) for _ in range(CONNECTIONS)]
+            self.connections = [Connection(self.machine.port, PATIENCE_S) for _ in range(CONNECTIONS)]
             for _ in range(rounds):
                 if until():
                     break
