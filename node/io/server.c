@@ -202,6 +202,19 @@ static int fatal_status(const struct server *server)
                : SERVER_REFUSED;
 }
 
+NORETURN static void exit_fatally(struct server *server, const char *text)
+{
+    log_tick(&server->log, true /* all */);
+    /* The store may record why the node ends, but a hung disk must not keep it running. */
+    disk_wait_written(&server->disk, SERVER_STOP_MS);
+    log_last(&server->log, "%s", text);
+    if (node_has_left(server->node) && server->options->rejoin_id[0] != '\0' &&
+        has_identity(server)) {
+        departure_mark(server->options, false /* has_handed_off */);
+    }
+    _exit(fatal_status(server));
+}
+
 static void execute(struct server *server, const struct effect *effect)
 {
     switch (effect->type) {
@@ -265,15 +278,7 @@ static void execute(struct server *server, const struct effect *effect)
         server->is_stopped = true;
         break;
     case EFFECT_FATAL:
-        log_tick(&server->log, true /* all */);
-        /* The store may record why the node ends, but a hung disk must not keep it running. */
-        disk_wait_written(&server->disk, SERVER_STOP_MS);
-        log_last(&server->log, "%s", effect->fatal.text);
-        if (node_has_left(server->node) && server->options->rejoin_id[0] != '\0' &&
-            has_identity(server)) {
-            departure_mark(server->options, false /* has_handed_off */);
-        }
-        _exit(fatal_status(server));
+        exit_fatally(server, effect->fatal.text);
     }
 }
 

@@ -154,7 +154,9 @@ struct fill_report *fill_piece_check(const struct fill_piece *piece, struct aren
         struct bytes key = read_record(&in).key;
         in.failed |= !is_in_order(piece, before, key);
         if (!in.failed) {
-            report->first_slot = report->records_count++ == 0 ? key_slot(key) : report->first_slot;
+            if (report->records_count++ == 0) {
+                report->first_slot = key_slot(key);
+            }
             report->slots_count = key_slot(key) + 1 - report->first_slot;
         }
         before = key;

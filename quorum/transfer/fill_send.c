@@ -288,7 +288,9 @@ void fill_send_on_request(struct transfers *transfers, uint16_t from, const stru
         !transfer_cursor_is_valid(transfers->env, request->partition, body->after)) {
         return; /* No correct member sends this. */
     }
-    stream = stream != NULL ? stream : open_or_refuse(transfers, from, request);
+    if (stream == NULL) {
+        stream = open_or_refuse(transfers, from, request);
+    }
     if (stream == NULL) {
         return;
     }
