@@ -59,20 +59,21 @@ def stored_bytes(system):
     return total
 
 
+def drop_from_page_cache(paths):
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError), open(path, "rb", buffering=0) as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 @contextlib.contextmanager
 def cold_files(system):
     """Keep dropping a system's data files from the page cache, so that their reads reach the disk."""
 
-    def drop():
-        for path in data_files(system):
-            with contextlib.suppress(FileNotFoundError), open(path, "rb", buffering=0) as file:
-                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-
     def repeat():
         while not ended.wait(COLD_PERIOD_S):
-            drop()
+            drop_from_page_cache(data_files(system))
 
-    drop()
+    drop_from_page_cache(data_files(system))
     ended = threading.Event()
     thread = threading.Thread(target=repeat)
     thread.start()
