@@ -3,8 +3,8 @@
 _Static_assert((int)FILLS_MAX == STORAGE_LOADS_MAX, "each incoming fill has a load");
 _Static_assert((int)FILLS_MAX == STORAGE_FILL_SNAPSHOTS_MAX, "each outgoing fill has a snapshot");
 
-const struct fill_report *disk_load_execute(struct storage *storage, const struct fill_piece *piece,
-                                            struct arena *arena)
+const struct fill_report *disk_load_execute(disk_load_function *add_part, struct storage *storage,
+                                            const struct fill_piece *piece, struct arena *arena)
 {
     struct fill_report *report = fill_piece_check(piece, arena);
 
@@ -20,6 +20,6 @@ const struct fill_report *disk_load_execute(struct storage *storage, const struc
                                       .entries_count = report->entries_count,
                                       .is_first = piece->is_first,
                                       .is_last = piece->is_last};
-    report->err = storage_load(storage, &load, &report->store_is_behind);
+    report->err = add_part(storage, &load, &report->store_is_behind);
     return report;
 }

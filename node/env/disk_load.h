@@ -5,8 +5,12 @@
 #include "quorum/transfer/fill_piece.h"
 #include "storage/storage.h"
 
-/* Verify the records of `piece`, and give them to storage_load. Return the report for
+/* The type of storage_load. The caller passes that function, because this folder does no I/O. */
+typedef enum err disk_load_function(struct storage *storage, const struct storage_load *part,
+                                    bool *is_behind);
+
+/* Verify the records of `piece`, and give them to `add_part`. Return the report for
  * EVENT_DISK_LOAD, which is allocated from `arena` and points into the piece. The pieces with one
  * number must be executed one at a time, in the order of their effects. */
-const struct fill_report *disk_load_execute(struct storage *storage, const struct fill_piece *piece,
-                                            struct arena *arena);
+const struct fill_report *disk_load_execute(disk_load_function *add_part, struct storage *storage,
+                                            const struct fill_piece *piece, struct arena *arena);

@@ -724,7 +724,7 @@ static void load_work(uv_work_t *work)
 {
     struct disk_task *task = work->data;
 
-    task->report = disk_load_execute(task->disk->storage, task->piece, &task->arena);
+    task->report = disk_load_execute(storage_load, task->disk->storage, task->piece, &task->arena);
     for (size_t i = 0; task->report->err == OK && i < task->report->entries_count; i++) {
         task->largest_size = MAX(task->largest_size, task->report->entries[i].value.size);
     }

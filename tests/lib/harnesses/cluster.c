@@ -326,7 +326,8 @@ static void post_load(struct cluster *cluster, unsigned index, const struct fill
     arena_init(&pending->arena, 1024);
     struct fill_piece *copy = fill_piece_copy(piece, &pending->arena);
     copy->records = arena_copy_bytes(&pending->arena, piece->records);
-    pending->event.disk_load = disk_load_execute(host->directory.storage, copy, &pending->arena);
+    pending->event.disk_load =
+        disk_load_execute(storage_load, host->directory.storage, copy, &pending->arena);
 }
 
 static void pending_free(struct pending *pending)

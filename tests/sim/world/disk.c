@@ -306,7 +306,8 @@ static void execute_pieces(struct sim *sim, const struct sim_request *last)
             request->report == NULL) {
             fills_on_load(sim, request->index, request->piece);
             struct fill_report *report = arena_copy(
-                &request->arena, disk_load_execute(node->storage, request->piece, &request->arena),
+                &request->arena,
+                disk_load_execute(storage_load, node->storage, request->piece, &request->arena),
                 sizeof(*report));
             report->store_is_behind = prng_chance(&sim->prng, 32);
             if (report->err == OK && sim->swarm.faults_any && prng_chance(&sim->prng, 64)) {
