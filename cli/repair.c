@@ -135,7 +135,7 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
         if (progress->has_corrupt_file && repair->rebuild) {
             fprintf(stderr,
                     "ringfort repair: %s:%d has accepted the request, but has not finished. It has "
-                    "a corrupt data file, so it rebuilds its whole store once no other partition "
+                    "a corrupt data file, so it rebuilds that file's data once no other partition "
                     "prevents that. ringfort status shows the progress\n",
                     repair->target.host, repair->target.port);
             return false;
@@ -143,7 +143,7 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
         if (progress->has_corrupt_file) {
             fprintf(stderr,
                     "ringfort repair: %s:%d has a corrupt data file. If other replicas have all "
-                    "its data, it rebuilds its store once they are up; run this again "
+                    "its data, it rebuilds that data once they are up; run this again "
                     "afterwards. Otherwise, ringfort status says what to do\n",
                     repair->target.host, repair->target.port);
             return false;

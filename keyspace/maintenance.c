@@ -64,6 +64,11 @@ void keyspace_on_corrupt_file(struct keyspace *keyspace, struct now now)
     env_leave(&keyspace->env);
 }
 
+void keyspace_set_corrupt_slots(struct keyspace *keyspace, uint32_t first_slot, uint32_t end_slot)
+{
+    set_aside_locate(&keyspace->scrub.set_aside, first_slot, end_slot);
+}
+
 bool keyspace_has_corrupt_file(const struct keyspace *keyspace)
 {
     return keyspace->vnode.health.file_corrupt;

@@ -36,6 +36,8 @@ void keyspace_verify(struct keyspace *keyspace, struct now now, uint32_t first, 
 uint32_t keyspace_scrub(struct keyspace *keyspace, struct now now, uint16_t first, uint16_t last);
 /* Note that the storage engine has met a corrupt file. Further calls have no effect. */
 void keyspace_on_corrupt_file(struct keyspace *keyspace, struct now now);
+/* Record the slots whose drop would delete a corrupt file, as in struct storage_stats. */
+void keyspace_set_corrupt_slots(struct keyspace *keyspace, uint32_t first_slot, uint32_t end_slot);
 /* Return true if this process has found a corrupt file in its store. */
 bool keyspace_has_corrupt_file(const struct keyspace *keyspace);
 /* Return set_aside_proof (scrub/set_aside.h). Call this only from io.discard_store. */

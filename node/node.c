@@ -194,6 +194,8 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
     capacity_on_stats(&node->capacity);
     member_health_on_stats(&node->health);
     disk_space_on_stats(&node->disk_space, member_health_stops_writes(&node->health));
+    keyspace_set_corrupt_slots(node->env.keyspace, stats->storage.corrupt_first_slot,
+                               stats->storage.corrupt_end_slot);
     startup_report_corrupt_file(node);
     if (stats->storage.has_corrupt_file && node->env.state == NODE_SERVING) {
         keyspace_on_corrupt_file(node->env.keyspace, node->env.now);

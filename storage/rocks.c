@@ -701,6 +701,7 @@ static void stats(struct storage *storage, struct storage_stats *out)
     if (rocks->db.has_corrupt_file && out->level0_files >= rocks->db.options.files_open_max / 2) {
         out->write_stopped = true;
     }
+    rocks_drop_locate(&rocks->db, rocks_failure_message(&rocks->failures), out);
     out->memory_bytes = out->cache_bytes;
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
         out->deletes += atomic_load(&counters->deletes[family]);

@@ -76,17 +76,24 @@ static bool has_entries(const struct rocks_db *db, const char from[2], const cha
     return is_found;
 }
 
+static bool has_blob_files(const struct rocks_db *db)
+{
+    return rocks_property(db, STORAGE_DATA, "rocksdb.num-blob-files") > 0;
+}
+
+/* Run steps 1 and 2 for `range`. Step 1 reaches to `files_end`, and is left out if that is 0. */
 static char *delete_range(struct rocks_drops *drops, const struct rocks_db *db,
-                          struct rocks_dropped range, bool deletes_files)
+                          struct rocks_dropped range, uint16_t files_end)
 {
     rocksdb_column_family_handle_t *data = db->families[STORAGE_DATA];
     char from[2], to[2], *status = NULL;
 
     be16_set((uint8_t *)from, range.first);
-    be16_set((uint8_t *)to, range.end);
-    if (deletes_files) { /* RocksDB includes the key `to`, but all stored keys are longer. */
+    be16_set((uint8_t *)to, files_end);
+    if (files_end != 0) { /* RocksDB includes the key `to`, but all stored keys are longer. */
         rocksdb_delete_file_in_range_cf(db->handle, data, from, 2, to, 2, &status);
     }
+    be16_set((uint8_t *)to, range.end);
     if (status != NULL || !has_entries(db, from, to)) {
         return status;
     }
@@ -105,17 +112,53 @@ static char *delete_range(struct rocks_drops *drops, const struct rocks_db *db,
 char *rocks_drops_delete(struct rocks_drops *drops, const struct rocks_db *db,
                          const struct storage_drop *drop, bool has_snapshot)
 {
-    bool deletes_files =
-        !has_snapshot && rocks_property(db, STORAGE_DATA, "rocksdb.num-blob-files") == 0;
+    bool deletes_files = !has_snapshot && !has_blob_files(db);
+    uint32_t files_end = MAX(drop->end_slot, drop->files_end_slot);
     char *status = NULL;
 
     for (uint32_t offset = 0; offset <= PAYLOADS_OFFSET && status == NULL;
          offset += PAYLOADS_OFFSET) {
         const struct rocks_dropped range = {.first = (uint16_t)(drop->first_slot + offset),
                                             .end = (uint16_t)(drop->end_slot + offset)};
-        status = delete_range(drops, db, range, deletes_files);
+        status = delete_range(drops, db, range, deletes_files ? (uint16_t)(files_end + offset) : 0);
     }
     return status;
+}
+
+/* Return the first two bytes of a key, or UINT32_MAX if it is shorter. */
+static uint32_t prefix_of(const char *key, size_t size)
+{
+    return size >= 2 ? be16_at((const uint8_t *)key) : UINT32_MAX;
+}
+
+static void locate_file(const rocksdb_livefiles_t *files, int index, struct storage_stats *stats)
+{
+    size_t smallest_size, largest_size;
+    const char *smallest = rocksdb_livefiles_smallestkey(files, index, &smallest_size);
+    const char *largest = rocksdb_livefiles_largestkey(files, index, &largest_size);
+    uint32_t first = prefix_of(smallest, smallest_size), last = prefix_of(largest, largest_size);
+
+    /* A file with both records and payloads lies inside neither range. */
+    if (rocksdb_livefiles_level(files, index) > 0 &&
+        strcmp(rocksdb_livefiles_column_family_name(files, index), "default") == 0 &&
+        last < 2 * PAYLOADS_OFFSET && first / PAYLOADS_OFFSET == last / PAYLOADS_OFFSET) {
+        stats->corrupt_first_slot = first % PAYLOADS_OFFSET;
+        stats->corrupt_end_slot = last % PAYLOADS_OFFSET + 1;
+    }
+}
+
+void rocks_drop_locate(const struct rocks_db *db, const char *failure, struct storage_stats *stats)
+{
+    if (strstr(failure, "Corruption") == NULL || has_blob_files(db)) {
+        return;
+    }
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(db->handle);
+    for (int i = 0; i < rocksdb_livefiles_count(files); i++) {
+        if (strstr(failure, rocksdb_livefiles_name(files, i)) != NULL) { /* Such as /000012.sst */
+            locate_file(files, i, stats);
+        }
+    }
+    rocksdb_livefiles_destroy(files);
 }
 
 /* -- Compacting. */

@@ -41,6 +41,9 @@ char *rocks_drops_delete(struct rocks_drops *drops, const struct rocks_db *db,
 /* Return how far step 3 of `drop` has come. */
 enum storage_dropped rocks_drops_state(struct rocks_drops *drops, const struct rocks_db *db,
                                        const struct storage_drop *drop, bool has_snapshot);
+/* Set the corrupt slots of `stats`, if the message `failure` names a table file that step 1 can
+ * delete: one of STORAGE_DATA below level 0, in a store without blob files. */
+void rocks_drop_locate(const struct rocks_db *db, const char *failure, struct storage_stats *stats);
 /* Record whether the disk has enough space for compactions. */
 void rocks_drops_set_space(struct rocks_drops *drops, bool has_space);
 /* Get the oldest range, and return true, if it can be compacted now. */

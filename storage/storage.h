@@ -100,6 +100,9 @@ enum { STORAGE_SKIP_SIZE = 3 };
 struct storage_drop {
     uint32_t first_slot, end_slot; /* The end is exclusive. */
     bool only_checks; /* An earlier call has deleted them, and this one asks for its progress. */
+    /* If this is higher than `end_slot`, later calls will drop the slots up to it. This one may
+     * already delete some of their records, and so a file that spans several of those ranges. */
+    uint32_t files_end_slot;
 };
 
 /* The results of storage_drop. */
@@ -132,6 +135,9 @@ struct storage_stats {
     bool write_stopped; /* Compaction is so far behind that the store should get no more writes. */
     bool has_corrupt_file;       /* A compaction or the opening has met one. Compaction is off. */
     uint64_t write_delayed_rate; /* Write rate limit in bytes per second; 0 if not throttled. */
+    /* A drop of these slots would delete the last corrupt file that was met. The end is exclusive.
+     * Both are 0 if there is no such file, or if no drop can delete it. */
+    uint32_t corrupt_first_slot, corrupt_end_slot;
 };
 
 struct storage;

@@ -246,13 +246,18 @@ static void give_up(struct kept_flushes *kept, struct kept_entry *entry)
     wake(kept, GATHER_MS);
 }
 
+static void give_up_partition(struct kept_flushes *kept, uint16_t partition)
+{
+    LIST_FOR_SAFE (link, next, &kept->partitions[partition].flushes) {
+        give_up(kept, entry_at(link));
+    }
+}
+
 static void give_up_all(struct kept_flushes *kept)
 {
     kept->given_up_before = MAX(kept->given_up_before, kept->env->hlc + 1);
     for (uint32_t p = 0; p < kept->env->options.partitions_count; p++) {
-        LIST_FOR_SAFE (link, next, &kept->partitions[p].flushes) {
-            give_up(kept, entry_at(link));
-        }
+        give_up_partition(kept, (uint16_t)p);
     }
 }
 
@@ -1010,6 +1015,7 @@ static struct undo_hooks hooks_of(struct kept_flushes *kept)
         .on_lost = on_lost,
         .on_commit = on_commit,
         .on_swept = on_swept,
+        .on_partition_lost = give_up_partition,
         .keeps_flush = keeps_flush,
         .is_copying = is_copying,
         .has_foreign_pages = has_foreign_pages,

@@ -112,8 +112,8 @@ static void on_corrupt(struct server *server, const struct effect_disk_corrupt *
 {
     if (effect->stop_first) {
         /* The decision is not stored. After a crash, the other members may need this store. */
-        server->sets_store_aside = !server->is_stopping;
-        server->restarts |= server->sets_store_aside;
+        server->sets_store_aside = !server->is_stopping && !effect->is_dropped;
+        server->restarts |= !server->is_stopping;
         server->proof = effect->proof;
     } else {
         server->corruption = effect->what;
@@ -655,7 +655,7 @@ static void on_iteration_end(void *context)
         restart_with_empty_store(server);
     }
     if (server->restarts && !server->is_stopping) {
-        if (server->rejoin_address[0] == '\0') {
+        if (server->sets_store_aside) {
             log_line(
                 &server->log, LOG_WARNING,
                 "a table file is corrupt and other members have all its data: this node restarts "

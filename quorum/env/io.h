@@ -51,6 +51,12 @@ struct quorum_scanned {
     struct bytes key, value;
 };
 
+/* The argument of io.drop, with the fields of struct storage_drop. */
+struct quorum_drop {
+    uint32_t first_slot, end_slot, files_end_slot;
+    bool only_checks;
+};
+
 /* The results of io.drop. The values equal those of enum storage_dropped. */
 enum quorum_dropped {
     QUORUM_DROP_FAILED,
@@ -103,7 +109,7 @@ struct quorum_io {
     void (*put)(void *context, int family, struct bytes key, const struct bytes *value);
     /* Delete the records of a range of slots, outside any batch, or only ask how far that has come
      * (storage_drop). keyspace_on_drop delivers the result, which must precede the next call. */
-    void (*drop)(void *context, uint32_t first_slot, uint32_t end_slot, bool only_checks);
+    void (*drop)(void *context, struct quorum_drop drop);
     /* The next three serve fills (transfer/fill.h). If they are NULL, the node takes part in none.
      *
      * Verify a piece, and load it into the store; keyspace_on_load delivers the report. */
@@ -119,8 +125,8 @@ struct quorum_io {
     /* Log a line. */
     void (*log)(void *context, enum log_level level, const char *text);
     /* A table file is corrupt and the other replicas are healthy: the node should set its store
-     * aside and rebuild from an empty one. */
-    void (*discard_store)(void *context);
+     * aside and rebuild from an empty one. If the file `is_dropped`, it should only restart. */
+    void (*discard_store)(void *context, bool is_dropped);
     /* Run a transaction's program against `view`, and append its output to `output`, which has no
      * size limit. The program may come from a peer. The function must not call the quorum. */
     enum txn_execution (*txn_execute)(void *context, struct bytes program, struct txn_view *view,

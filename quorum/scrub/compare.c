@@ -686,7 +686,7 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
         .timer = {.fire = on_timer, .context = scrub, .rank = TIMER_RANK_SCRUB},
     };
     timer_set(scrub->env->background, &scrub->timer, 0);
-    set_aside_init(&scrub->set_aside, layer, disk_scan);
+    set_aside_init(&scrub->set_aside, scrub->transfers, disk_scan);
     scrub->comparisons =
         mem_alloc_zero(scrub->env->options.partitions_count, sizeof(struct comparison));
     scrub->results = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->results[0]));

@@ -10,8 +10,11 @@
 #include "quorum/env/send.h"
 #include "quorum/record/message.h"
 #include "quorum/scrub/disk_scan.h"
+#include "quorum/transfer/cleanup.h"
+#include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/layer.h"
+#include "ring/membership/feature_level.h"
 #include "ring/slot.h"
 
 #include <string.h>
@@ -21,6 +24,7 @@ enum {
     RESPONSE_MS = 3000, /* A round ends after this long without a response. */
     AWAITED_MAX = 32,   /* No further partition is asked about with so many responses in flight. */
     ALERT_MS = 5000,    /* Anti-entropy has this long to meet condition 2 before an alert. */
+    DROPPED_MS = 100,   /* The polling interval for the end of the drops. */
 };
 
 struct set_aside_partition {
@@ -35,10 +39,75 @@ static const struct pending_kind ROUND;
 
 /* -- The decision. */
 
+static bool is_within(struct set_aside_scope scope, uint32_t partition)
+{
+    return partition >= scope.first && partition < scope.end;
+}
+
+/* Return true if the node has data of this partition that it would give up. */
 static bool holds(const struct set_aside *aside, uint16_t partition)
 {
-    return aside->env->replicas[partition].self >= 0 ||
-           aside->layer->vnodes.handoffs[partition].keeps;
+    return (aside->dropped.end == 0 || is_within(aside->dropped, partition)) &&
+           (aside->env->replicas[partition].self >= 0 ||
+            aside->layer->vnodes.handoffs[partition].keeps);
+}
+
+/* Return true if the partitions of `scope` may be dropped in place of the store, and if that would
+ * spare some other partition. */
+static bool may_drop(const struct set_aside *aside, struct set_aside_scope scope)
+{
+    const struct env *env = aside->env;
+    const struct quorum_io *io = &env->options.io;
+    const struct vnodes *vnodes = &aside->layer->vnodes;
+    bool spares = false;
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        if (!is_within(scope, p)) {
+            spares |= env->replicas[p].self >= 0;
+        } else if (aside->partitions[p].is_accepted || vnode_has_lost_data(vnodes, (uint16_t)p) ||
+                   vnode_refuses_requests(vnodes, (uint16_t)p) ||
+                   (env->replicas[p].self < 0 && vnodes->handoffs[p].keeps)) {
+            return false;
+        }
+    }
+    return spares && io->feature_level != NULL &&
+           io->feature_level(io->context) >= FEATURE_LEVEL_2_3;
+}
+
+/* All drops begin in one batch, even those of partitions that this node does not have. Otherwise
+ * the file would lie inside no range that is deleted. */
+static void begin_drops(struct set_aside *aside)
+{
+    struct env *env = aside->env;
+
+    env_log(env, LOG_WARNING,
+            "the corrupt file has only partitions %u to %u, and other members have all their data: "
+            "this node drops them, restarts, and rebuilds them",
+            aside->dropped.first, aside->dropped.end - 1);
+    for (uint32_t p = aside->dropped.first; p < aside->dropped.end; p++) {
+        undo_on_partition_lost(&aside->layer->store.undo, (uint16_t)p);
+        if (env->replicas[p].self >= 0) {
+            rebuild_begin_with_drop(aside->transfers, (uint16_t)p);
+        } else {
+            cleanup_begin(aside->transfers, (uint16_t)p);
+        }
+        drop_begin(&aside->layer->drops, (uint16_t)p);
+    }
+}
+
+/* Give up the store, or restart once the drops have ended. */
+static void finish(struct set_aside *aside)
+{
+    struct env *env = aside->env;
+
+    for (uint32_t p = aside->dropped.first; p < aside->dropped.end; p++) {
+        if (drop_is_running(&aside->layer->drops, (uint16_t)p)) {
+            timer_set(env->background, &aside->timer, env->now.ns + DROPPED_MS * NS_PER_MS);
+            return;
+        }
+    }
+    timer_cancel(env->background, &aside->timer);
+    env->options.io.discard_store(env->options.io.context, aside->dropped.end != 0);
 }
 
 /* Condition 1, as far as this node knows without asking. Its own vnodes need not be ready, because
@@ -106,7 +175,7 @@ static bool may_set_aside(const struct set_aside *aside)
             return false;
         }
     }
-    return others_are_ready(aside);
+    return others_are_ready(aside) && (aside->dropped.end == 0 || may_drop(aside, aside->dropped));
 }
 
 /* Update the partitions that the alert names. Return true if one of them fails condition 2 although
@@ -283,8 +352,10 @@ static void end_round(struct set_aside *aside)
         begin_round(aside, SET_ASIDE_FINAL);
     } else {
         aside->state = SET_ASIDE_DECIDED;
-        timer_cancel(env->background, &aside->timer);
-        env->options.io.discard_store(env->options.io.context);
+        if (aside->dropped.end != 0) {
+            begin_drops(aside);
+        }
+        finish(aside);
     }
 }
 
@@ -377,7 +448,10 @@ static void on_timer(void *context, struct timer *timer)
     struct set_aside *aside = context;
 
     (void)timer;
-    if (aside->state == SET_ASIDE_IDLE && others_are_ready(aside)) {
+    if (aside->state == SET_ASIDE_DECIDED) {
+        finish(aside);
+    } else if (aside->state == SET_ASIDE_IDLE && others_are_ready(aside)) {
+        aside->dropped = may_drop(aside, aside->file) ? aside->file : (struct set_aside_scope){0};
         begin_round(aside, SET_ASIDE_SURVEY);
     } else {
         start_over(aside);
@@ -441,11 +515,13 @@ bool set_aside_on_request(struct set_aside *aside, uint16_t from, const struct m
 
 /* -- Life cycle. */
 
-void set_aside_init(struct set_aside *aside, struct vnode_layer *layer, struct disk_scan *disk_scan)
+void set_aside_init(struct set_aside *aside, struct transfers *transfers,
+                    struct disk_scan *disk_scan)
 {
     *aside = (struct set_aside){
-        .env = layer->env,
-        .layer = layer,
+        .env = transfers->env,
+        .layer = transfers->layer,
+        .transfers = transfers,
         .disk_scan = disk_scan,
         .timer = {.fire = on_timer, .context = aside, .rank = TIMER_RANK_SCRUB},
     };
@@ -460,6 +536,13 @@ void set_aside_release(struct set_aside *aside)
     }
     mem_free(aside->partitions);
     mem_free(aside->has_copy);
+}
+
+void set_aside_locate(struct set_aside *aside, uint32_t first_slot, uint32_t end_slot)
+{
+    uint32_t slots = SLOTS_COUNT / aside->env->options.partitions_count;
+
+    aside->file = (struct set_aside_scope){first_slot / slots, (end_slot + slots - 1) / slots};
 }
 
 void set_aside_check(struct set_aside *aside)

@@ -25,7 +25,12 @@
  * they had in the final round. The *proof* is therefore a digest of the replicas of this node's
  * partitions and of their store epochs, which is kept with the store (node/io/datadir.h). For
  * example, n3 sets its store aside, and n1 then loses its disk. The store epoch of n1 rises, so
- * the digest never equals the proof again, and the store stays. */
+ * the digest never equals the proof again, and the store stays.
+ *
+ * If a drop can delete the file, condition 2 is asked only of the partitions that the file spans,
+ * and only those are dropped and rebuilt (transfer/rebuild.h). The node then restarts with the same
+ * store, which forgets the damage and resumes the compactions. A drop leaves no old copy, so it is
+ * used only where the store would get a proof. */
 #pragma once
 
 #include "quorum/env/pending.h"
@@ -34,13 +39,20 @@ struct disk_scan;
 struct message;
 struct message_scrub_response;
 struct set_aside_partition;
+struct transfers;
 struct vnode_layer;
 
 enum set_aside_state { SET_ASIDE_IDLE, SET_ASIDE_SURVEY, SET_ASIDE_FINAL, SET_ASIDE_DECIDED };
 
+/* A range of partitions. The end is exclusive. */
+struct set_aside_scope {
+    uint32_t first, end;
+};
+
 struct set_aside {
     struct env *env;
     struct vnode_layer *layer;
+    struct transfers *transfers;
     struct disk_scan *disk_scan;
 
     enum set_aside_state state;
@@ -48,6 +60,8 @@ struct set_aside {
     uint64_t asked_ns;       /* When the first round began; 0: there was none. */
     uint64_t short_since_ns; /* Since when only condition 2 has failed; 0: that is not so. */
     struct set_aside_partition *partitions; /* By partition; NULL until a file is corrupt. */
+    struct set_aside_scope file;            /* See set_aside_locate. */
+    struct set_aside_scope dropped;         /* What the rounds are for. Empty: the whole store. */
 
     /* The current round. */
     struct pending_request request;
@@ -58,10 +72,12 @@ struct set_aside {
 };
 
 /* Initialize the module. All arguments must outlive it. */
-void set_aside_init(struct set_aside *aside, struct vnode_layer *layer,
+void set_aside_init(struct set_aside *aside, struct transfers *transfers,
                     struct disk_scan *disk_scan);
 /* Free the module's memory. */
 void set_aside_release(struct set_aside *aside);
+/* Record the slots whose drop would delete the corrupt file. An `end_slot` of 0 means none. */
+void set_aside_locate(struct set_aside *aside, uint32_t first_slot, uint32_t end_slot);
 /* Begin to work towards io.discard_store, if a file is corrupt and that has not begun yet. */
 void set_aside_check(struct set_aside *aside);
 /* Handle the MESSAGE_SCRUB with which `from` asks to rebuild a vnode or its store. Return false if

@@ -4,7 +4,6 @@
 #include "quorum/transfer/finish.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"
-#include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
 
 void cleanup_begin(struct transfers *transfers, uint16_t partition)
@@ -24,11 +23,7 @@ static void step(struct transfer *transfer, struct transfers_in_flight *in_fligh
     uint16_t partition = transfer->partition;
 
     (void)in_flight;
-    if (!transfer->has_begun_drop) {
-        transfer->has_begun_drop = true;
-        drop_begin(&transfers->layer->drops, partition);
-    }
-    if (drop_is_running(&transfers->layer->drops, partition)) {
+    if (!transfer_drop_records(transfer)) {
         return;
     }
     transfer_end(transfer);

@@ -352,7 +352,8 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
         if (!is_unsynced) {
             handoff_state_set_copied(transfers->vnodes, (uint16_t)p, 0);
         }
-        if (vnode_is_in_cleanup(transfers->vnodes, (uint16_t)p)) {
+        if (vnode_is_in_cleanup(transfers->vnodes, (uint16_t)p) ||
+            rebuild_defers_data_loss(transfers, (uint16_t)p)) {
             continue;
         }
         if (replica && is_unsynced && was_complete(transfers, (uint16_t)p)) {

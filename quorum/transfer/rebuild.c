@@ -10,10 +10,16 @@
 #include "quorum/transfer/sources.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/membership/feature_level.h"
+
+/* The flags in the stored record. */
+enum { RECORD_DROPS = 0x80, RECORD_LOST_DATA = 0x40 };
+
+static const struct transfer_kind KIND_DROP;
 
 /* ---- The merge ---- */
 
@@ -67,18 +73,22 @@ static struct lost_keys take_lost_keys(struct transfers *transfers, uint16_t par
     return lost;
 }
 
-/* Discard the dot set, the log and the unreadable records, and begin to merge. `before` is the push
- * phase, or a merge that has met a further unreadable record and must start over. It is freed. */
-static void rebuild_discard(struct transfer *before)
+static void enter_drop_phase(struct transfer *transfer)
 {
-    struct transfers *transfers = before->all;
-    uint16_t partition = before->partition;
+    transfer->kind = &KIND_DROP;
+    transfer->progress.effects = KIND_DROP.effects;
+}
+
+/* Discard the dot set, the log and the unreadable records, and begin to merge, or first to drop.
+ * The vnode's transfer, if it has one, is freed. */
+static void discard(struct transfers *transfers, uint16_t partition, bool drops)
+{
     struct lost_keys lost = take_lost_keys(transfers, partition);
     struct dotset common;
 
     dotset_init(&common);
-    if (vnode_is_untrusted(transfers->vnodes, partition)) {
-        dotset_copy(&common, &before->rebuild.common_dots); /* The merge starts over. */
+    if (vnode_is_untrusted(transfers->vnodes, partition)) { /* The rebuild starts over. */
+        dotset_copy(&common, &transfers->by_partition[partition]->rebuild.common_dots);
     } else if (!MUTANT(rebuild_drops_vector)) {
         common_dots(transfers, partition, &common);
     }
@@ -88,12 +98,24 @@ static void rebuild_discard(struct transfer *before)
     struct transfer *transfer = transfer_begin(transfers, partition, &KIND_CORRUPTION);
     transfer->rebuild.lost = lost;
     dotset_join(&transfer->rebuild.common_dots, &common);
+    if (drops) {
+        enter_drop_phase(transfer);
+        transfer->rebuild.lost.is_complete = false;
+        transfer->rebuild.awaits_restart = true;
+    }
     transfer_save(transfers, transfer);
     dotset_release(&common);
     vnodes_notify_rebuild(transfers->vnodes);
     /* This ends the requests in flight. It comes last, because the end of one request starts the
      * next, which must already see the transfer. */
     rounds_on_discard(transfers->rounds, partition);
+}
+
+/* Begin to merge. `before` is an earlier phase, or a merge that has met a further unreadable record
+ * and must start over. It is freed. */
+static void rebuild_discard(struct transfer *before)
+{
+    discard(before->all, before->partition, false /* drops */);
 }
 
 static void release(struct transfer *transfer)
@@ -126,7 +148,10 @@ static enum err recover(struct transfer *transfer, uint8_t flags, struct reader 
     struct lost_keys *lost = &transfer->rebuild.lost;
     enum err err = transfer_read_dots(in, &transfer->rebuild.common_dots);
 
-    (void)flags;
+    if ((flags & RECORD_DROPS) != 0) {
+        enter_drop_phase(transfer);
+        transfer->rebuild.has_lost_data = (flags & RECORD_LOST_DATA) != 0;
+    }
     if (err != OK) {
         return err;
     }
@@ -202,6 +227,66 @@ const struct transfer_kind KIND_CORRUPTION = {
     .completes_join = handoff_is_in_joint_epoch,
     .on_end = on_end,
 };
+
+/* ---- The drop phase ---- */
+
+static uint8_t drop_save(const struct transfer *transfer, struct buf *out)
+{
+    uint8_t flags = save(transfer, out) | RECORD_DROPS;
+
+    return transfer->rebuild.has_lost_data ? flags | RECORD_LOST_DATA : flags;
+}
+
+static void drop_step(struct transfer *transfer, struct transfers_in_flight *in_flight)
+{
+    struct transfers *transfers = transfer->all;
+    uint16_t partition = transfer->partition;
+
+    (void)in_flight;
+    if (transfer->rebuild.awaits_restart || !transfer_drop_records(transfer)) {
+        return;
+    }
+    if (transfers->env->replicas[partition].self < 0) {
+        transfer_cancel(transfer);
+        handoff_next(transfers, partition);
+    } else if (transfer->rebuild.has_lost_data) {
+        transfer_discard_vnode(transfers, partition);
+        transfer_begin(transfers, partition, &KIND_DATA_LOSS);
+    } else {
+        rebuild_discard(transfer);
+        summary_on_emptied(transfers->summary, partition); /* Its checksums are reliable. */
+    }
+}
+
+/* Like a cleanup, this phase continues if the replicas change, because a drop cannot stop. */
+static const struct transfer_kind KIND_DROP = {
+    .reason = TRANSFER_CORRUPT,
+    .effects = {.counts_toward_quorum = false, .is_untrusted = true, .refuses_requests = true},
+    .release = release,
+    .save = drop_save,
+    .step = drop_step,
+    .sources = sources_authoritative,
+    .sources_needed = sources_needed,
+};
+
+void rebuild_begin_with_drop(struct transfers *transfers, uint16_t partition)
+{
+    ASSERT(!vnode_refuses_requests(transfers->vnodes, partition));
+    ASSERT(!vnode_has_lost_data(transfers->vnodes, partition));
+    discard(transfers, partition, true /* drops */);
+}
+
+bool rebuild_defers_data_loss(struct transfers *transfers, uint16_t partition)
+{
+    struct transfer *transfer = transfers->by_partition[partition];
+
+    if (transfer == NULL || transfer->kind != &KIND_DROP) {
+        return false;
+    }
+    transfer->rebuild.has_lost_data = true;
+    transfer_save(transfers, transfer);
+    return true;
+}
 
 /* ---- The push phase ---- */
 

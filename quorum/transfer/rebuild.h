@@ -17,7 +17,12 @@
  *
  * If only this vnode had a write, and the record is unreadable, the write is lost. No other node
  * has acknowledged it. Its dot does not return to the dot set, or the replicas would differ
- * forever. The dot is not issued again either, because the vnode keeps its counter. */
+ * forever. The dot is not issued again either, because the vnode keeps its counter.
+ *
+ * A vnode with records in a corrupt table file has a drop phase (KIND_DROP) in place of the push
+ * phase, because the other replicas have proved that they have its writes (scrub/set_aside.h). It
+ * drops all its records, waits for the node's restart, and drops them again, now with compaction.
+ * It then merges like any corrupt vnode. The phase is stored, from feature level 3 on. */
 #pragma once
 
 #include "base/bytes.h"
@@ -39,6 +44,8 @@ struct rebuild_state {
      * set when the rebuild ends, and are stored until then. */
     struct dotset common_dots;
     struct lost_keys lost; /* It is stored from feature level 2 on. */
+    bool awaits_restart;   /* The drop phase has begun in this process. */
+    bool has_lost_data;    /* A rebuild after a data loss follows the drop phase. */
 };
 
 extern const struct transfer_kind KIND_CORRUPTION;
@@ -46,3 +53,8 @@ extern const struct transfer_kind KIND_CORRUPTION;
 /* Begin to rebuild a vnode. The other replicas must have agreed not to rebuild theirs meanwhile
  * (scrub/compare.h). */
 void rebuild_begin(struct transfers *transfers, uint16_t partition);
+/* Begin the drop phase of a vnode, which must take requests and not be rebuilt after a data loss.
+ * The other replicas must have agreed as for rebuild_begin, and the node must restart later. */
+void rebuild_begin_with_drop(struct transfers *transfers, uint16_t partition);
+/* If the vnode is in a drop phase, let KIND_DATA_LOSS follow it, and return true. */
+bool rebuild_defers_data_loss(struct transfers *transfers, uint16_t partition);

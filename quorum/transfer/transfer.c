@@ -7,6 +7,7 @@
 #include "quorum/transfer/sources.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/layer.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -236,6 +237,17 @@ void transfer_restart(struct transfer *transfer)
     sources_reset(transfers, transfer);
     transfer->lock_serial = 0;
     transfer_save(transfers, transfer);
+}
+
+bool transfer_drop_records(struct transfer *transfer)
+{
+    struct drops *drops = &transfer->all->layer->drops;
+
+    if (!transfer->has_begun_drop) {
+        transfer->has_begun_drop = true;
+        drop_begin(drops, transfer->partition);
+    }
+    return !drop_is_running(drops, transfer->partition);
 }
 
 void transfer_reset_vnode(struct transfers *transfers, uint16_t index)

@@ -13,6 +13,7 @@
  *     KIND_CATCH_UP          catch_up.c   no dot log still has the writes that the vnode missed
  *     KIND_SUSPECT_CATCH_UP  catch_up.c   a missed write has left no trace at another replica
  *     KIND_PUSH              rebuild.c    the vnode is corrupt, and first sends out its writes
+ *     KIND_DROP              rebuild.c    or it has a corrupt file, and first drops its records
  *     KIND_CORRUPTION        rebuild.c    the corrupt vnode is then rebuilt
  *     KIND_DATA_LOSS         data_loss.c  the node may have lost acknowledged writes
  *
@@ -109,7 +110,7 @@ struct transfer {
     struct data_loss_state data_loss;
     struct push_phase push;
     struct rebuild_state rebuild;
-    bool has_begun_drop; /* Of a cleanup, since the start. */
+    bool has_begun_drop; /* See transfer_drop_records. */
 };
 
 /* All partition transfers of this node, in both directions. */
@@ -184,6 +185,9 @@ MUST_CHECK enum err transfer_recover(struct transfers *transfers, uint16_t parti
 /* Read a dot set from a stored record into `dots`. Return ERR_MALFORMED if it is invalid. */
 MUST_CHECK enum err transfer_read_dots(struct reader *in, struct dotset *dots);
 
+/* Drop the records of the transfer's vnode, once in this process. Return true when that has ended.
+ */
+bool transfer_drop_records(struct transfer *transfer);
 /* Empty a vnode's dot set and dot log, durably with the open batch. The records stay. */
 void transfer_reset_vnode(struct transfers *transfers, uint16_t index);
 /* Discard a vnode's dot set, dot log and unreadable records, in one batch. The counter of this

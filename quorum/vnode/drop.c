@@ -11,6 +11,7 @@
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
 
 enum {
     SCAN_UNITS_MAX = 1000, /* A scan reads at most this many keys, and as many kilobytes. */
@@ -180,15 +181,22 @@ static void read_next(struct drops *drops)
 
 /* -- DELETING and COMPACTING. One request is in flight at a time. */
 
+/* A file that spans partitions is deleted with the first of them, if the others are waiting too. */
 static void request(struct drops *drops, struct list *link)
 {
-    const struct quorum_io *io = &drops->env->options.io;
-    uint32_t first, end;
+    const struct env *env = drops->env;
+    struct drop *drop = CONTAINER_OF(link, struct drop, link);
+    struct quorum_drop slots = {.only_checks = drop->state == DROP_COMPACTING};
+    uint32_t count = env->options.partitions_count, next = partition_of(drops, drop) + 1U;
 
     list_remove(link);
-    drops->requested = CONTAINER_OF(link, struct drop, link);
-    partition_slots(drops->env, partition_of(drops, drops->requested), &first, &end);
-    io->drop(io->context, first, end, drops->requested->state == DROP_COMPACTING);
+    drops->requested = drop;
+    partition_slots(env, partition_of(drops, drop), &slots.first_slot, &slots.end_slot);
+    while (next < count && drops->partitions[next].state == DROP_DELETING) {
+        next++;
+    }
+    slots.files_end_slot = slot_partition_first(next, count);
+    env->options.io.drop(env->options.io.context, slots);
 }
 
 void drops_on_result(struct drops *drops, enum quorum_dropped result)

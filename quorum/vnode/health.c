@@ -330,7 +330,7 @@ void health_on_corrupt_file(struct health *health)
     env_log(health->env, LOG_ERROR, "a table file of the store is corrupt; %s",
             health->env->n == 1
                 ? "there is no other copy: restore a backup"
-                : "the store will be discarded and rebuilt once all other members are up");
+                : "its partitions or the store will be rebuilt once all other members are up");
     vnodes_notify_recheck(health->vnodes);
 }
 

@@ -20,6 +20,7 @@ struct undo_hooks {
     void (*on_lost)(struct kept_flushes *, struct bytes);
     void (*on_commit)(struct kept_flushes *, struct bytes, const struct version *);
     void (*on_swept)(struct kept_flushes *, uint16_t);
+    void (*on_partition_lost)(struct kept_flushes *, uint16_t);
     bool (*keeps_flush)(const struct kept_flushes *, uint16_t);
     bool (*is_copying)(const struct kept_flushes *, uint16_t);
     bool (*has_foreign_pages)(const struct kept_flushes *, uint16_t, uint8_t);
@@ -69,6 +70,14 @@ static inline void undo_on_swept(const struct undo_hooks *undo, uint16_t partiti
 {
     if (undo->kept != NULL) {
         undo->on_swept(undo->kept, partition);
+    }
+}
+
+/* The records of `partition` are deleted unread, so its flushes cannot be kept. */
+static inline void undo_on_partition_lost(const struct undo_hooks *undo, uint16_t partition)
+{
+    if (undo->kept != NULL) {
+        undo->on_partition_lost(undo->kept, partition);
     }
 }
 

@@ -352,7 +352,8 @@ static void check_corrupt_files(struct collector *to, const struct quorum_stats 
             to->view->n == 1
                 ? "a data file is corrupt, and no other replica exists: restore a backup"
                 : "a data file is corrupt: check the disk. This node serves its other records, and "
-                  "rebuilds its store once all other members are healthy and can supply its data");
+                  "rebuilds the damaged partitions or its store once all other members are healthy "
+                  "and can supply its data");
     }
 }
 

@@ -32,13 +32,14 @@ def compact(node):
     return exit_of([node.cluster.binary, "compact", "-p", str(node.port)], HEALED_S)[0] == 0
 
 
-def change_bit(node, key):
+def change_bit(node, key, value=None):
+    value = value or VALUES[key]
     check(compact(node), f"{node.name} writes its table files")
     for path in sorted(glob.glob(os.path.join(data_loss.store(node), "*.sst")), reverse=True):
         with open(path, "rb") as file:
-            at = file.read().find(VALUES[key][100:140])
+            at = file.read().find(value[100:140])
         if at >= 0:
-            data_loss.patch(path, at, bytes([VALUES[key][100] ^ 1]))
+            data_loss.patch(path, at, bytes([value[100] ^ 1]))
             return
     raise Failed(f"{key} is in no table file of {node.name}")
 
@@ -78,9 +79,13 @@ def is_set_aside(node):
     return "replaced by an empty one" in read_text(node.log)
 
 
+def has_given_up_data(node):
+    return is_set_aside(node) or "this node drops them" in read_text(node.log)
+
+
 def wait_healed(cluster, damaged):
     wait_until(
-        lambda: all(map(is_set_aside, damaged)) and all(map(is_ready, cluster)), "the stores are rebuilt", HEALED_S
+        lambda: all(map(has_given_up_data, damaged)) and all(map(is_ready, cluster)), "the stores are rebuilt", HEALED_S
     )
 
 
@@ -129,7 +134,7 @@ def a_rebuild_that_could_lose_a_write_names_its_partition(binary):
         )
         wait_until(lambda: all(map(takes_traffic, cluster)), "one partition keeps the clients from no node", HEALED_S)
         wait_until(lambda: unreadable_keys(wiped) == ["key1"], "only the damaged key is unreadable")
-        check(not is_set_aside(source), "the source keeps its store")
+        check(not has_given_up_data(source), "the source keeps its data")
         run([binary, *alert[1].split(), "-p", str(wiped.port)], HEALED_S, check_status=False)
         wait_healed(cluster, [source])
         with source.connect(30) as connection:

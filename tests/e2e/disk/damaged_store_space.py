@@ -35,9 +35,12 @@ def a_second_copy_does_not_fit(cluster):
     cluster.disk.drop_ballast()
     corrupt_files.fill(cluster[0], 3)
     with cluster[0].connect(30) as connection:
+        # In a store with a blob file, no drop can delete a corrupt table file.
+        served(connection, "RF.WITH", "W", 3, "SET", "large", random.randbytes(64 << 10))
         for i in range(VALUES_COUNT):
             served(connection, "RF.WITH", "W", 3, "SET", f"filler{i}", random.Random(i).randbytes(VALUE_SIZE))
-    check(corrupt_files.compact(cluster[2]), "n3 compacts its store")
+    blobs = os.path.join(data_loss.store(cluster[2]), "*.blob")
+    wait_until(lambda: corrupt_files.compact(cluster[2]) and glob.glob(blobs), "n3 writes a blob file", HEALED_S)
     check(cluster.disk.free_bytes() < VALUES_COUNT * VALUE_SIZE + (RESERVE_MB << 20), "the disk is too small")
 
 

@@ -1,14 +1,15 @@
-"""Checks that nodes drop the partitions that have left them, and free their space, although they are killed meanwhile."""
+"""Checks the drops of partitions that have left a node, also across kill -9, and of those in a corrupt file."""
 
 import contextlib
 import glob
 import os
+import pathlib
 import random
 
 from chaos.support.checks import check, check_equal
 from chaos.support.cluster import Cluster
-from chaos.support.processes import run
-from chaos.support.resp import served
+from chaos.support.processes import read_text, run
+from chaos.support.resp import Error, served
 from chaos.support.waiting import wait_until
 from tests.e2e.disk import corrupt_files, data_loss
 from tests.support.cases import arguments, main, run_steps
@@ -24,9 +25,13 @@ def number(node, name):
         return int(connection.info("all")[name])
 
 
+def table_files(node):
+    return glob.glob(os.path.join(data_loss.store(node), "*.sst"))
+
+
 def table_bytes(node):
     total = 0
-    for path in glob.glob(os.path.join(data_loss.store(node), "*.sst")):
+    for path in table_files(node):
         with contextlib.suppress(FileNotFoundError):
             total += os.path.getsize(path)
     return total
@@ -34,8 +39,11 @@ def table_bytes(node):
 
 def check_values(node):
     with node.connect(30) as connection:
-        for key, value in VALUES.items():
-            check(served(connection, "RF.WITH", "R", 3, "GET", key) == value, f"the value of {key}")
+        replies = connection.pipeline([("RF.WITH", "R", 3, "GET", key) for key in VALUES])
+        for (key, value), reply in zip(VALUES.items(), replies):
+            if isinstance(reply, Error):
+                reply = served(connection, "RF.WITH", "R", 3, "GET", key)
+            check(reply == value, f"the value of {key}")
 
 
 def the_keys_are_in_table_files(cluster, _):
@@ -66,6 +74,21 @@ def a_killed_node_finishes_its_drops(cluster, _):
     check_values(killed)
 
 
+def a_corrupt_file_costs_only_its_partitions(cluster, _):
+    node = cluster[0]
+    check(corrupt_files.compact(node), "n1 compacts its store")
+    stored = b"".join(pathlib.Path(path).read_bytes() for path in table_files(node))
+    key = next(key for key, value in VALUES.items() if value[100:140] in stored)
+    corrupt_files.change_bit(node, key, VALUES[key])
+    check(not corrupt_files.compact(node), "the compaction meets the changed bit")
+    wait_until(lambda: "boot 2" in read_text(node.log), "n1 drops the partitions and restarts", MOVED_S)
+    wait_until(lambda: all(map(corrupt_files.is_ready, cluster)), "the partitions are rebuilt", MOVED_S)
+    check(not corrupt_files.is_set_aside(node), "n1 keeps its store")
+    check(1 <= number(node, "scrub_rebuilds_completed") <= 3, "only the partitions of one file are rebuilt")
+    check(corrupt_files.compact(node), "the corrupt file is gone")
+    check_values(node)
+
+
 def each_key_has_three_records(cluster, given):
     cluster.stop()
     count = 0
@@ -78,7 +101,12 @@ def each_key_has_three_records(cluster, given):
 def body():
     given = arguments("store_dump")
     with Cluster(given.ringfort, 3, OPTIONS, long_timeout=True) as cluster:
-        steps = [the_keys_are_in_table_files, a_killed_node_finishes_its_drops, each_key_has_three_records]
+        steps = [
+            the_keys_are_in_table_files,
+            a_killed_node_finishes_its_drops,
+            a_corrupt_file_costs_only_its_partitions,
+            each_key_has_three_records,
+        ]
         run_steps(steps, cluster, given)
 
 

@@ -275,11 +275,11 @@ static void run_after_delay(struct sim *sim, struct sim_request *request,
 static void drop_begin_run(struct sim *sim, struct sim_event *at)
 {
     struct sim_request *request = CONTAINER_OF(at, struct sim_request, event);
-    uint32_t slots = request->drop.end_slot - request->drop.first_slot;
+    uint32_t slots = request->drop.files_end_slot - request->drop.first_slot;
 
     if (!node_postpones(sim, &sim->nodes[request->index], at) &&
         drop_slots(sim, request,
-                   request->drop.end_slot - (uint32_t)prng_below(&sim->prng, slots))) {
+                   request->drop.files_end_slot - (uint32_t)prng_below(&sim->prng, slots))) {
         run_after_delay(sim, request, drop_end_run);
     }
 }

@@ -103,6 +103,71 @@ TEST(a_store_that_reports_a_corrupt_file_is_set_aside)
     cluster_release(&cluster);
 }
 
+enum { DROP_KEYS = 40 };
+
+/* Report to n2 a corrupt file that spans the slots from `first_slot` to before `end_slot`. */
+static void start_with_corrupt_slots(uint32_t first_slot, uint32_t end_slot)
+{
+    const struct shell_stats stats = {.disk_free_bytes = UINT64_MAX,
+                                      .storage = {.has_corrupt_file = true,
+                                                  .corrupt_first_slot = first_slot,
+                                                  .corrupt_end_slot = end_slot}};
+
+    cluster_init(&cluster, 3);
+    cluster_set_members(&cluster, 3);
+    cluster.options->partitions = 4;
+    for (unsigned i = 0; i < 3; i++) {
+        cluster_start(&cluster, i);
+    }
+    cluster_run(&cluster, 3 * NS_PER_SECOND);
+    for (unsigned i = 0; i < DROP_KEYS; i++) {
+        ck_assert_int_ne(cluster_call(&cluster, 0, 0, "RF.WITH W 3 SET k%u v", i).type, RESP_ERROR);
+    }
+    cluster.hosts[1].drop_ns = NS_PER_SECOND;
+    cluster_deliver(&cluster, 1, &(struct event){.type = EVENT_STATS, .stats = &stats});
+}
+
+static uint64_t records_of_n2(void)
+{
+    return memory_keys(cluster.hosts[1].directory.storage, STORAGE_DATA);
+}
+
+TEST(a_corrupt_file_that_spans_all_partitions_is_not_dropped)
+{
+    start_with_corrupt_slots(4095, 3 * 4096 + 1);
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+    ck_assert_ptr_null(cluster.hosts[1].core);
+    ck_assert_uint_eq(records_of_n2(), DROP_KEYS);
+    cluster_release(&cluster);
+}
+
+/* n2 is killed when it has dropped one of three partitions. In the second round, it also loses its
+ * commit marker, so that a rebuild after a data loss must follow the drops. */
+TEST(the_partitions_of_a_corrupt_file_are_rebuilt_after_a_kill)
+{
+    for (unsigned round = 0; round < 2; round++) {
+        start_with_corrupt_slots(4095, 3 * 4096);
+        for (unsigned step = 0; records_of_n2() == DROP_KEYS; step++) {
+            ck_assert_uint_lt(step, 200);
+            cluster_run(&cluster, 100 * NS_PER_MS);
+        }
+        cluster_kill(&cluster, 1, false /* power */);
+        cluster.hosts[1].directory.has_marker = round == 0;
+        cluster_start(&cluster, 1);
+        cluster_run(&cluster, 20 * NS_PER_SECOND);
+        ck_assert_uint_eq(records_of_n2(), DROP_KEYS);
+        for (unsigned i = 0; i < DROP_KEYS; i++) {
+            ck_assert_int_eq(cluster_call(&cluster, 1, 0, "RF.WITH R 3 GET k%u", i).type,
+                             RESP_BULK);
+        }
+        struct quorum_stats stats;
+        keyspace_stats(node_keyspace(cluster.hosts[1].core), &stats);
+        ck_assert_uint_eq(stats.scrub_rebuilds_completed, round == 0 ? 3 : 0);
+        ck_assert_uint_eq(stats.scrub_corrupt_vnodes, 0);
+        cluster_release(&cluster);
+    }
+}
+
 static uint64_t proof;
 
 static bool note_proof(struct cluster *unused, unsigned index, struct effect *effect)
@@ -270,6 +335,8 @@ TEST(a_new_hold_displaces_the_one_that_is_least_likely_to_be_needed)
 UNIT_MAIN(a_delete_counts_as_space_that_a_compaction_can_free,
           a_compaction_erases_the_name_of_a_deleted_key_from_the_journal,
           a_store_that_reports_a_corrupt_file_is_set_aside,
+          a_corrupt_file_that_spans_all_partitions_is_not_dropped,
+          the_partitions_of_a_corrupt_file_are_rebuilt_after_a_kill,
           a_proof_is_suspended_while_a_replica_is_down,
           a_proof_ends_when_a_replica_loses_data_unseen, a_proof_ends_when_a_replica_is_removed,
           the_corrupt_file_of_a_replica_is_remembered_after_its_restart,
