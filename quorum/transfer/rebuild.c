@@ -197,6 +197,11 @@ static bool waits_for_unreadable(const struct transfer *transfer, struct bytes k
            placement_other_copies(env, transfer->partition) >= MAX(set->r, set->w);
 }
 
+static bool may_fill(const struct transfer *transfer)
+{
+    return transfer->rebuild.is_dropped;
+}
+
 static void on_end(struct transfer *transfer)
 {
     struct transfers *transfers = transfer->all;
@@ -220,6 +225,7 @@ const struct transfer_kind KIND_CORRUPTION = {
     .score = sources_score_copy,
     .has_enough = sources_have_enough_copies,
     .rules = {.rewrites_all = true, .takes_over = true, .accepts_unreadable_ranges = true},
+    .may_fill = may_fill,
     .describe_sender = describe_sender,
     .waits_for_unreadable = waits_for_unreadable,
     .on_unreadable = rebuild_discard,
@@ -255,7 +261,9 @@ static void drop_step(struct transfer *transfer, struct transfers_in_flight *in_
     } else {
         rebuild_discard(transfer);
         summary_on_emptied(transfers->summary, partition); /* Its checksums are reliable. */
+        transfers->by_partition[partition]->rebuild.is_dropped = true;
     }
+    fill_begin_if_empty(transfers, partition);
 }
 
 /* Like a cleanup, this phase continues if the replicas change, because a drop cannot stop. */

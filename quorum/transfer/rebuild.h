@@ -22,7 +22,7 @@
  * A vnode with records in a corrupt table file has a drop phase (KIND_DROP) in place of the push
  * phase, because the other replicas have proved that they have its writes (scrub/set_aside.h). It
  * drops all its records, waits for the node's restart, and drops them again, now with compaction.
- * It then merges like any corrupt vnode. The phase is stored, from feature level 3 on. */
+ * It is then filled (fill.h), and merges. The phase is stored, from feature level 3 on. */
 #pragma once
 
 #include "base/bytes.h"
@@ -45,6 +45,7 @@ struct rebuild_state {
     struct dotset common_dots;
     struct lost_keys lost; /* It is stored from feature level 2 on. */
     bool awaits_restart;   /* The drop phase has begun in this process. */
+    bool is_dropped;       /* It has ended in this process, so a fill may follow. */
     bool has_lost_data;    /* A rebuild after a data loss follows the drop phase. */
 };
 

@@ -650,7 +650,7 @@ static void skip_equal(struct receiver *receiver, const struct message_chunk *re
     const struct digest_comparison comparison = {
         .partition = receiver->partition,
         .cursor = buf_bytes(&receiver->position.cursor),
-        .copies_all = receiver->rules.rewrites_all,
+        .copies_all = receiver->rules.rewrites_all && !receiver->position.follows_fill,
         .is_exact = receiver->is_exact,
         .skips_by_dots = receiver->rules.sender_is_leaving || receiver->position.follows_fill,
     };

@@ -85,6 +85,7 @@ def a_corrupt_file_costs_only_its_partitions(cluster, _):
     wait_until(lambda: all(map(corrupt_files.is_ready, cluster)), "the partitions are rebuilt", MOVED_S)
     check(not corrupt_files.is_set_aside(node), "n1 keeps its store")
     check(1 <= number(node, "scrub_rebuilds_completed") <= 3, "only the partitions of one file are rebuilt")
+    check(number(node, "fills_completed") > 0, "they are filled")
     check(corrupt_files.compact(node), "the corrupt file is gone")
     check_values(node)
 
