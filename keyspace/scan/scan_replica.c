@@ -145,17 +145,26 @@ static uint64_t partition_end(const struct key_scans *scans, uint64_t position)
     return (uint64_t)(partition + 1) * (SLOTS_COUNT / partitions) << 32;
 }
 
+/* Return true if the scan would list nothing of the partition of `position`. Flushed keys stay on
+ * the disk until the sweep reaches them, and matter only to a scan that lists absent keys. */
+static bool has_no_key(const struct key_scans *scans, const struct local_scan *scan,
+                       uint64_t position)
+{
+    uint16_t partition =
+        slot_partition((uint16_t)(position >> 32), scans->env->options.partitions_count);
+
+    return summary_is_empty(scans->summary, partition, scan->database) ||
+           (scan->omits_absent &&
+            summary_is_all_flushed(scans->summary, partition, scan->database));
+}
+
 /* Return the first position at or after `position` whose partition may hold a requested key, or the
  * end. */
 static uint64_t skip_empty(const struct key_scans *scans, const struct local_scan *scan,
                            uint64_t position)
 {
-    uint32_t partitions = scans->env->options.partitions_count;
-
-    while (position < scan->read_end &&
-           (summary_is_empty(scans->summary, slot_partition((uint16_t)(position >> 32), partitions),
-                             scan->database) ||
-            !key_scan_includes(scans, scan->partitions, position))) {
+    while (position < scan->read_end && (has_no_key(scans, scan, position) ||
+                                         !key_scan_includes(scans, scan->partitions, position))) {
         position = partition_end(scans, position);
     }
     return MIN(position, scan->read_end);

@@ -95,6 +95,27 @@ const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct by
     return scratch;
 }
 
+bool range_tombstone_deletes_all(const struct vnodes *vnodes, struct bytes key)
+{
+    const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    bool deletes_all = false;
+
+    ASSERT(key_is_range_tombstone(key));
+    for (uint32_t i = 0; i < vnode->range_tombstones_held && !deletes_all; i++) {
+        const struct range_tombstone *range = &vnode->range_tombstones[i];
+        if (range->database != key_database(key)) {
+            continue;
+        }
+        struct dotset dots;
+        dotset_init(&dots);
+        dotset_copy(&dots, &range->gone);
+        (void)dotset_add(&dots, range->dot);
+        deletes_all = dotset_covers(&dots, &vnode->vector) && dotset_covers(&dots, &vnode->stored);
+        dotset_release(&dots);
+    }
+    return deletes_all;
+}
+
 uint64_t range_tombstone_sequence(const struct vnodes *vnodes, struct bytes key)
 {
     return may_apply(vnodes, key)

@@ -63,6 +63,9 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
  * point to `scratch`, which is always initialized and which the caller releases. */
 const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,
                                           struct dotset *scratch);
+/* Return true if a range tombstone under `key` deletes every other dot that the vnode has applied
+ * or stored. The partition then has no live key in its database. */
+bool range_tombstone_deletes_all(const struct vnodes *vnodes, struct bytes key);
 /* Return the batch that must be durable before the effect of range tombstones on `key` is
  * revealed. */
 uint64_t range_tombstone_sequence(const struct vnodes *vnodes, struct bytes key);

@@ -590,9 +590,13 @@ static struct record write_record(struct store *store, struct bytes key, struct 
         record.bytes = buf_bytes(&store->scratch);
     }
     /* This precedes cache_put, which may free the payloads. */
-    if (key_is_range_tombstone(key) && save_range_tombstone(store, key, object, record.bytes)) {
-        summary_on_range_tombstone(store->summary, partition_of_key(store->env, key),
-                                   key_database(key));
+    if (key_is_range_tombstone(key)) {
+        uint16_t partition = partition_of_key(store->env, key);
+        if (save_range_tombstone(store, key, object, record.bytes)) {
+            summary_on_range_tombstone(store->summary, partition, key_database(key));
+        }
+        summary_set_all_flushed(store->summary, partition, key_database(key),
+                                range_tombstone_deletes_all(store->vnodes, key));
     }
     group_commit_put(store->commit, QUORUM_FAMILY_DATA, key,
                      record.bytes.size > 0 ? &record.bytes : NULL);

@@ -257,6 +257,56 @@ TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
     fixture_release(&fixture);
 }
 
+/* Store a FLUSHDB of database 0 with the dot `counter`, which deletes the dots 1 to `gone_last`. */
+static void save_flush(uint64_t counter, uint64_t gone_last)
+{
+    struct version flush = peer_write(counter, "");
+    struct dotset gone = {0};
+    uint32_t slot, end;
+
+    dotset_add_interval(&gone, (struct dotset_interval){PEER_ACTOR, 1, gone_last});
+    flush.kind = VERSION_RANGE_TOMBSTONE;
+    flush.payload = range_tombstone_encode(&gone, 0 /* label */, &fixture.arena);
+    flush.payload_size = flush.payload.size;
+    dotset_release(&gone);
+    partition_slots(&fixture.env, fixture.partition, &slot, &end);
+    save(key_encode_range_tombstone(&fixture.arena, 0, (uint16_t)slot), flush);
+}
+
+TEST(a_database_is_all_flushed_until_its_next_write)
+{
+    begin();
+    save(fixture.key, peer_write(1, "value"));
+    save_flush(2, 1 /* gone_last */);
+    ck_assert(summary_is_all_flushed(store->summary, fixture.partition, 0));
+    ck_assert(!summary_is_all_flushed(store->summary, fixture.partition, 1));
+
+    save(key_encode(&fixture.arena, 1, bytes_of("{key}2")), peer_write(3, "value"));
+    ck_assert(summary_is_all_flushed(store->summary, fixture.partition, 0));
+    save(key_encode(&fixture.arena, 0, bytes_of("{key}2")), peer_write(4, "value"));
+    ck_assert(!summary_is_all_flushed(store->summary, fixture.partition, 0));
+    fixture_release(&fixture);
+}
+
+TEST(a_database_is_not_all_flushed_if_a_later_write_has_overtaken_the_flush)
+{
+    begin();
+    save(fixture.key, peer_write(3, "value"));
+    save_flush(2, 1 /* gone_last */);
+    ck_assert(!summary_is_all_flushed(store->summary, fixture.partition, 0));
+    fixture_release(&fixture);
+}
+
+TEST(a_database_is_not_all_flushed_without_its_range_tombstone)
+{
+    begin();
+    save(fixture.key, peer_write(1, "value"));
+    save_flush(2, 1 /* gone_last */);
+    store_drop_range_tombstones(store, fixture.partition);
+    ck_assert(!summary_is_all_flushed(store->summary, fixture.partition, 0));
+    fixture_release(&fixture);
+}
+
 TEST(a_restored_range_tombstone_leaves_no_residual_dots_in_a_reliable_checksum)
 {
     struct version flush = peer_write(3, "");
@@ -322,6 +372,9 @@ UNIT_MAIN(a_write_in_the_batch_that_voids_the_log_is_known_to_be_stored,
           a_hidden_record_is_absent_and_a_read_from_before_is_repeated,
           a_record_that_is_damaged_while_it_is_cached_is_not_served,
           a_corrupt_record_is_an_error_and_not_an_absent_key,
+          a_database_is_all_flushed_until_its_next_write,
+          a_database_is_not_all_flushed_if_a_later_write_has_overtaken_the_flush,
+          a_database_is_not_all_flushed_without_its_range_tombstone,
           a_saved_object_may_be_revealed_only_after_the_sync,
           saving_an_empty_object_deletes_the_record,
           a_partition_without_keys_is_empty_before_its_sweep,
