@@ -8,6 +8,7 @@
 #include "keyspace/membership.h"
 #include "keyspace/recovery.h"
 #include "quorum/record/meta.h"
+#include "ring/slot.h"
 
 enum { RECORDS_MAX = 4096, TIMEOUT_MS = 60000 };
 
@@ -61,6 +62,8 @@ static void on_send(void *context, uint16_t member, const struct message *messag
 
     push(node->cluster, (struct txn_cluster_event){.envelope = envelope});
 }
+
+enum { DROP_EVENT = -1 }; /* In place of a family: the event is the result of a drop. */
 
 static void on_scan_family(void *context, uint64_t id, int family, struct bytes from,
                            struct bytes to, uint32_t entries_max, uint32_t bytes_max)
@@ -187,6 +190,20 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
     }
 }
 
+static void on_drop(void *context, struct quorum_drop drop)
+{
+    struct txn_cluster_node *node = context;
+
+    for (size_t i = node->records_count; i-- > 0 && !drop.only_checks;) {
+        struct bytes key = node->records[i].key;
+        uint32_t slot = be16_at(key.data) % SLOTS_COUNT; /* A separate payload has a higher bit. */
+        if (slot >= drop.first_slot && slot < drop.end_slot) {
+            on_put(node, QUORUM_FAMILY_DATA, key, NULL);
+        }
+    }
+    push(node->cluster, (struct txn_cluster_event){{.to = node->index}, .family = DROP_EVENT});
+}
+
 static void on_log(void *context, enum log_level level, const char *text)
 {
     (void)context, (void)level, (void)text;
@@ -302,6 +319,7 @@ static void start_node(struct txn_cluster_node *node, uint32_t lost_epoch)
                .scan = on_scan,
                .scan_family = on_scan_family,
                .put = on_put,
+               .drop = on_drop,
                .feature_level = feature_level,
                .log = on_log,
                .key_changed = on_key_changed,
@@ -406,6 +424,10 @@ static void read_disk(struct txn_cluster_node *node, const struct txn_cluster_ev
 {
     struct now now = now_of(node);
 
+    if (event->family == DROP_EVENT) {
+        keyspace_on_drop(node->keyspace, now, QUORUM_DROP_CLEAR);
+        return;
+    }
     if (event->family != QUORUM_FAMILY_DATA && event->family != QUORUM_FAMILY_DUE) {
         /* Only scrubbing reads the other families here, and it ignores their contents. */
         keyspace_on_scan(node->keyspace, now, event->id, OK, NULL, 0, false /* more */);

@@ -221,6 +221,7 @@ TEST(a_join_yields_to_the_clients_of_another_node_and_still_ends)
     struct cluster cluster;
 
     start(&cluster, 3, 1);
+    cluster.options->transfer_fill_min_bytes = 0; /* The joining node merges. */
     (void)cluster_call(&cluster, 0, 0, "CONFIG SET background-share-percent 1");
     (void)cluster_call(&cluster, 1, 0, "CONFIG SET background-share-percent 1");
     fill(&cluster, "{tag}", KEYS, 10);
@@ -251,7 +252,7 @@ TEST(a_join_yields_to_the_clients_of_another_node_and_still_ends)
 }
 
 /* Let a node join two others, and return the milliseconds that this takes. */
-static uint64_t time_join(bool has_clients)
+static uint64_t time_join(bool has_clients, bool fills)
 {
     struct cluster cluster;
 
@@ -260,6 +261,7 @@ static uint64_t time_join(bool has_clients)
     write_for(&cluster, 2);
     cluster_run(&cluster, 4 * NS_PER_SECOND);
     cluster.hosts[0].sync_ns *= 2; /* The clients notice the join. */
+    cluster.options->transfer_fill_min_bytes = fills;
     join_last(&cluster);
     uint64_t began_ns = cluster.now_ns;
     while (stats_of(&cluster, 2).sync_keys == 0 || is_moving(&cluster)) {
@@ -277,7 +279,17 @@ static uint64_t time_join(bool has_clients)
 
 TEST(a_light_load_does_not_double_the_time_of_a_join)
 {
-    ck_assert_uint_lt(time_join(true /* has_clients */), 2 * time_join(false /* has_clients */));
+    ck_assert_uint_lt(time_join(true /* has_clients */, false /* fills */),
+                      2 * time_join(false /* has_clients */, false /* fills */));
+}
+
+/* A filled partition that is being written also waits for the exchanges of anti-entropy. */
+TEST(a_light_load_adds_only_the_final_pulls_to_a_join_that_fills)
+{
+    enum { PULLS_MS = 3000 };
+
+    ck_assert_uint_lt(time_join(true /* has_clients */, true /* fills */),
+                      2 * time_join(false /* has_clients */, true /* fills */) + PULLS_MS);
 }
 
 static void report_free_space(struct cluster *cluster, unsigned index, uint64_t free_bytes)
