@@ -10,6 +10,7 @@ enum {
     PLAN_TICKS = 5,
     PLAN_URGENT_TICKS = 2,
     STOP_POLL_MS = 10,
+    DROP_PAUSE_FACTOR = 8,
 };
 
 void compactor_init(struct compactor *compactor, struct storage *storage, const char *directory,
@@ -57,18 +58,34 @@ static bool can_continue(const struct worker *worker)
     return worker->err == OK && !worker->is_stopped;
 }
 
-static void run_drops(struct worker *worker)
+/* Compact the dropped ranges that are due. Return how long the longest of them has taken. */
+static uint64_t run_drops(struct worker *worker)
 {
+    uint64_t longest_ns = 0;
     enum err err = OK;
 
     while (err == OK && can_continue(worker)) {
         worker->is_stopped = wait_for_stop(worker->compactor, 0);
         if (!worker->is_stopped) {
+            uint64_t began_ns = uv_hrtime();
             err = rocks_compaction_run_drop(worker->compactor->storage);
+            longest_ns = MAX(longest_ns, uv_hrtime() - began_ns);
         }
     }
     if (err == ERR_IO) {
         worker->err = err;
+    }
+    return longest_ns;
+}
+
+/* A table file can span many partitions, and a slow move drops them one after another. The pause
+ * lets several drops share the next rewrite of that file. It is left out if space is short. */
+static void run_drops_and_pause(struct worker *worker)
+{
+    uint64_t longest_ns = run_drops(worker);
+
+    if (can_continue(worker) && atomic_load(&worker->compactor->spare_bytes) > 0) {
+        worker->is_stopped = wait_for_stop(worker->compactor, DROP_PAUSE_FACTOR * longest_ns);
     }
 }
 
@@ -77,7 +94,7 @@ static void run_step(struct worker *worker, const struct rocks_step *step)
     struct compactor *compactor = worker->compactor;
 
     worker->is_stopped = wait_for_stop(compactor, worker->pause_ns);
-    run_drops(worker);
+    (void)run_drops(worker);
     if (can_continue(worker)) {
         uint64_t began_ns = uv_hrtime();
         worker->err = rocks_compaction_run(compactor->storage, step);
@@ -117,7 +134,7 @@ static void run(void *context)
     struct worker worker = {.compactor = compactor, .err = rocks_flush(compactor->storage)};
 
     if (compactor->reason == COMPACTOR_DROP) {
-        run_drops(&worker);
+        run_drops_and_pause(&worker);
     }
     for (size_t i = 0; i < compactor->count && can_continue(&worker); i++) {
         run_step(&worker, &compactor->steps[i]);
