@@ -358,6 +358,7 @@ TEST(a_join_ends_although_all_old_members_become_full)
 }
 
 UNIT_MAIN(a_light_load_does_not_double_the_time_of_a_join,
+          a_light_load_adds_only_the_final_pulls_to_a_join_that_fills,
           a_join_has_few_configurations_and_digests,
           a_join_ends_although_all_old_members_become_full,
           the_estimate_includes_large_partitions_that_have_not_begun,
