@@ -427,6 +427,12 @@ enum err rocks_compaction_run_drop(struct storage *storage)
     if (!rocks_drops_next(rocks_drops_of(storage), db, &range)) {
         return ERR_NOT_FOUND;
     }
+    /* The compaction of a neighbour may have done the work. Under writes, another would not be
+     * free: a new file of level 0 spans all keys, and draws in the files below it. */
+    if (!rocks_dropped_has_entries(db, range)) {
+        rocks_drops_on_compacted(rocks_drops_of(storage), range);
+        return OK;
+    }
     be16_set(first, range.first);
     be16_set(end, range.end);
     struct rocks_step step = {.family = STORAGE_DATA, .first = {first, 2}, .last = {end, 2}};

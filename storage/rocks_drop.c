@@ -214,6 +214,15 @@ bool rocks_drops_next(struct rocks_drops *drops, const struct rocks_db *db,
     return true;
 }
 
+bool rocks_dropped_has_entries(const struct rocks_db *db, struct rocks_dropped range)
+{
+    char from[2], to[2];
+
+    be16_set((uint8_t *)from, range.first);
+    be16_set((uint8_t *)to, range.end);
+    return has_entries(db, from, to);
+}
+
 void rocks_drops_on_compacted(struct rocks_drops *drops, struct rocks_dropped range)
 {
     pthread_mutex_lock(&drops->mutex);

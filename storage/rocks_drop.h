@@ -49,5 +49,7 @@ void rocks_drops_set_space(struct rocks_drops *drops, bool has_space);
 /* Get the oldest range, and return true, if it can be compacted now. */
 bool rocks_drops_next(struct rocks_drops *drops, const struct rocks_db *db,
                       struct rocks_dropped *out);
+/* Return true if the store may still have a key or a deletion marker of `range`. */
+bool rocks_dropped_has_entries(const struct rocks_db *db, struct rocks_dropped range);
 /* Record that a result of rocks_drops_next has been compacted. */
 void rocks_drops_on_compacted(struct rocks_drops *drops, struct rocks_dropped range);
