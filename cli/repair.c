@@ -14,12 +14,17 @@
 enum { POLL_MS = 200 };
 /* The wait for a result for every slot ends after this time and this many passes over the slots. */
 enum { WAIT_MS = 60000, WAIT_PASSES = 3 };
-enum { NO_REPLICA = -1 }; /* In place of an exit status: a member stores none of the slots. */
+/* A slot that keeps changing may be at rest in a later pass, so passes are repeated for this long.
+ */
+enum { BUSY_WAIT_MS = 10000 };
+enum { EXIT_SKIPPED = 3 }; /* No damage is left in the compared slots, but others were skipped. */
+enum { NO_REPLICA = -1 };  /* In place of an exit status: a member stores none of the slots. */
 
 struct repair {
     struct target target;
     const char *key;
     uint64_t first, last; /* The range of slots, inclusive. */
+    bool names_slots;     /* The range is from the command line. */
     bool rebuild;
 };
 
@@ -54,6 +59,7 @@ static bool repair_parse(struct repair *repair, int count, char **arguments)
                       arguments)) {
         return false;
     }
+    repair->names_slots = slots != NULL;
     if (repair->key != NULL) {
         repair->first = repair->last = slot_of(bytes_of(repair->key));
         return slots == NULL || flags_refuse("repair", "give either --slots or --slot-of");
@@ -166,7 +172,8 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
         comparing = progress->comparing;
         bool is_fresh = progress->oldest_ms < now - idle_since;
         bool is_late = now - idle_since > WAIT_MS && passes > WAIT_PASSES;
-        if (is_fresh && (progress->unknown == progress->busy || is_late)) {
+        long long tolerated = now - idle_since > BUSY_WAIT_MS ? progress->busy : 0;
+        if (is_fresh && (progress->unknown == tolerated || is_late)) {
             return true;
         }
         if (is_late) {
@@ -181,7 +188,9 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
     }
 }
 
-static int repair_run(const struct repair *repair, struct redis_client *redis)
+/* Return the exit status for one member or NO_REPLICA, and add its slots to *slots_count. */
+static int repair_run(const struct repair *repair, struct redis_client *redis,
+                      uint64_t *slots_count)
 {
     struct progress progress;
     long long begun = (long long)process_now_ms();
@@ -201,6 +210,7 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
     if (!watch(repair, redis, &progress, partitions)) {
         return 1;
     }
+    *slots_count += (uint64_t)(progress.identical + progress.differing + progress.unknown);
     printf("done in %.1f s: of %lld slots, %lld are identical on all replicas, %lld differ, and "
            "%lld could not be compared\n",
            (double)((long long)process_now_ms() - begun) / 1000,
@@ -208,7 +218,7 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
            progress.differing, progress.unknown);
     if (progress.busy > 0) {
         printf("  busy slots: %lld. They keep changing, and were checked only against the local "
-               "checksums, which is normal under load\n",
+               "checksums. Run this again under a lighter load to compare them\n",
                progress.busy);
     }
     if (progress.unknown > progress.busy) {
@@ -216,22 +226,34 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
                "status shows\n",
                progress.unknown - progress.busy);
     }
-    return progress.differing == 0 && progress.unknown == progress.busy ? 0 : 1;
+    if (progress.differing > 0 || progress.unknown > progress.busy) {
+        return 1;
+    }
+    return progress.busy > 0 ? EXIT_SKIPPED : 0;
 }
 
 /* Repair the members one after another, even if some fail. Return the exit status or NO_REPLICA. */
 static int repair_members(struct repair repair, const struct cluster_client *cluster)
 {
+    uint64_t asked = repair.last - repair.first + 1, stored = 0;
     int worst = NO_REPLICA;
 
     for (size_t i = 0; i < cluster->count; i++) {
         struct redis_client *redis = target_connect_member(&repair.target, &cluster->members[i]);
         int status = 1;
         if (redis != NULL) {
-            status = repair_run(&repair, redis);
+            status = repair_run(&repair, redis, &stored);
             redis_client_free(redis);
         }
-        worst = MAX(worst, status);
+        worst = worst == 1 || status == 1 ? 1 : MAX(worst, status);
+    }
+    /* The command that an alert gives for --rebuild may span the slots of other nodes. */
+    if (repair.names_slots && !repair.rebuild && stored < asked &&
+        (worst == 0 || worst == EXIT_SKIPPED)) {
+        printf("  slots without a replica here: %llu. Run this on their replicas too, which "
+               "ringfort ring --json lists\n",
+               (unsigned long long)(asked - stored));
+        return EXIT_SKIPPED;
     }
     return worst;
 }

@@ -393,7 +393,7 @@ def the_largest_keys_appear_after_a_scrub(cluster, browser):
     browser.click("#lists [value=largest]")
     browser.wait_for("#key-list", "No large keys")
     browser.screenshot(SHOTS / "keys-empty.png")
-    run([cluster.binary, "repair", "-p", str(cluster[0].port)], 120)
+    run([cluster.binary, "repair", "-p", str(cluster[0].port)], 120, check_status=False)  # Slots may be busy.
     browser.click("#key-pages button")
     browser.wait_for("#key-list", "leaderboard")
     check_equal(

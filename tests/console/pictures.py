@@ -109,7 +109,7 @@ def keys_and_trace(cluster, browser):
     browser.screenshot(SHOTS / "trace.png", width=1100, selector="#trace")
     with cluster[0].connect(60) as client:
         fill_shop(client)
-    run([cluster.binary, "repair", "-p", str(cluster[0].port)], 120)
+    run([cluster.binary, "repair", "-p", str(cluster[0].port)], 120, check_status=False)  # Slots may be busy.
     browser.click("[href='#keys']")
     browser.click("#lists [value=largest]")
     browser.wait_for("#key-list", "leaderboard")

@@ -198,7 +198,7 @@ def a_full_scrub_runs_on_request(cluster, given):
     check(status == 2 and "--slots must be SLOT or FIRST-LAST" in output, output)
 
 
-def a_repair_succeeds_beside_a_hot_key(cluster, given):
+def a_repair_says_whether_it_has_skipped_a_hot_key(cluster, given):
     """Only the slot of that key may be left without a comparison."""
     is_done = threading.Event()
 
@@ -213,12 +213,13 @@ def a_repair_succeeds_beside_a_hot_key(cluster, given):
     for writer in writers:
         writer.start()
     try:
-        output = run([given.ringfort, "repair", "-p", str(cluster[0].port)], 2 * HEALED_S)
+        status, output = exit_of([given.ringfort, "repair", "-p", str(cluster[0].port)], 2 * HEALED_S)
     finally:
         is_done.set()
         for writer in writers:
             writer.join()
     check(re.search("of 16384 slots, 1638[34] are identical on all replicas, 0 differ", output), output)
+    check_equal(status, 3 if "busy slots: 1." in output else 0, f"the exit status after: {output}")
 
 
 def corrupt_one_sst_file(node):
@@ -353,7 +354,7 @@ def body():
                 old_records_do_not_come_back,
                 a_replica_is_rebuilt_on_request,
                 a_full_scrub_runs_on_request,
-                a_repair_succeeds_beside_a_hot_key,
+                a_repair_says_whether_it_has_skipped_a_hot_key,
                 a_corrupt_sst_file_is_found_and_replaced,
                 an_sst_file_corrupted_while_the_node_is_down_is_replaced,
                 a_corrupt_blob_file_is_found_and_replaced,
