@@ -144,6 +144,30 @@ static uint32_t count_left(const struct membership *membership,
                                                : MAX(latest->copies, change_moving(latest));
 }
 
+/* Return a text in the step arena that names a member which is still joining, or NULL. Such a
+ * member gets no partitions until it is connected, so no copies are left on its account. */
+static const char *describe_pending_join(const struct membership *membership)
+{
+    const struct configuration *latest = &membership->topology->latest;
+
+    for (uint16_t i = 0; i < latest->members_count; i++) {
+        const struct configured_member *member = &latest->members[i];
+        if (member->status == MEMBER_JOINING && !link_is_up(membership->links, i)) {
+            return arena_printf(&membership->env->step,
+                                "%s is joining, but is not reachable at %s: check its log, its "
+                                "advertise-peer and the firewall, or remove it",
+                                member->ring.name, member->address);
+        }
+    }
+    for (uint16_t i = 0; i < latest->members_count; i++) {
+        if (latest->members[i].status == MEMBER_JOINING) {
+            return arena_printf(&membership->env->step, "%s is joining",
+                                latest->members[i].ring.name);
+        }
+    }
+    return NULL;
+}
+
 /* Report on a request that concerns the whole cluster. */
 static void report_on_cluster(struct membership *membership, const struct change_request *request,
                               struct change_result *out)
@@ -158,7 +182,11 @@ static void report_on_cluster(struct membership *membership, const struct change
     out->agreed = change_request_is_applied(latest, request);
     out->problem = out->agreed ? NULL : reverted_problem(request);
     out->left = count_left(membership, request);
-    out->done = out->agreed && (!takes_time || out->left == 0);
+    if (out->agreed && out->left == 0 &&
+        (request->kind == CHANGE_WEIGHTS || request->kind == CHANGE_RESHAPE)) {
+        out->waits = describe_pending_join(membership);
+    }
+    out->done = out->agreed && (!takes_time || out->left == 0) && out->waits == NULL;
     if (out->done) {
         membership->polls[request->kind].until_ns = 0;
     }

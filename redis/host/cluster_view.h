@@ -262,7 +262,7 @@ enum { PUBLICATION_LARGE_SIZE = 256 * 1024 };
 /* The status of a membership change. */
 struct change_result {
     const char *problem;        /* Why the change is refused, or NULL. */
-    const char *waits;          /* What must finish before the change is proposed, or NULL. */
+    const char *waits;          /* What must finish before this change can, or NULL. */
     bool proposed;              /* This call submitted the change for a vote. */
     bool agreed;                /* The configuration contains the change. If false, ask again. */
     bool done;                  /* The change is complete, including handoff. */

@@ -414,7 +414,7 @@ static void reply_progress(struct reply *reply, const struct change_result *resu
         reply_ok(reply);
     } else if (result->agreed && result->paused) {
         reply_simple(reply, "PAUSED");
-    } else if (result->agreed) {
+    } else if (result->agreed && result->waits == NULL) {
         reply_integer(reply, result->left);
     } else if (result->waits != NULL) {
         reply_error_printf(reply, "TRYAGAIN %s; retry when that change has finished",
