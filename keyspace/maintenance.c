@@ -69,6 +69,13 @@ void keyspace_set_corrupt_slots(struct keyspace *keyspace, uint32_t first_slot, 
     set_aside_locate(&keyspace->scrub.set_aside, first_slot, end_slot);
 }
 
+void keyspace_check_records(struct keyspace *keyspace, struct now now,
+                            const struct quorum_scanned *entries, size_t count, bool omits_payloads)
+{
+    env_set_now(&keyspace->env, now);
+    disk_scan_check_records(&keyspace->disk_scan, entries, count, omits_payloads);
+}
+
 bool keyspace_has_corrupt_file(const struct keyspace *keyspace)
 {
     return keyspace->vnode.health.file_corrupt;

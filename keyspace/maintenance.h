@@ -38,6 +38,11 @@ uint32_t keyspace_scrub(struct keyspace *keyspace, struct now now, uint16_t firs
 void keyspace_on_corrupt_file(struct keyspace *keyspace, struct now now);
 /* Record the slots whose drop would delete a corrupt file, as in struct storage_stats. */
 void keyspace_set_corrupt_slots(struct keyspace *keyspace, uint32_t first_slot, uint32_t end_slot);
+/* Verify the records that a scan of the data family has returned, before its reader gets them. See
+ * disk_scan_check_records. */
+void keyspace_check_records(struct keyspace *keyspace, struct now now,
+                            const struct quorum_scanned *entries, size_t count,
+                            bool omits_payloads);
 /* Return true if this process has found a corrupt file in its store. */
 bool keyspace_has_corrupt_file(const struct keyspace *keyspace);
 /* Return set_aside_proof (scrub/set_aside.h). Call this only from io.discard_store. */

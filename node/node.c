@@ -147,6 +147,10 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
     for (size_t i = 0; i < scan->entries_count; i++) {
         entries[i] = (struct quorum_scanned){scan->entries[i].key, scan->entries[i].value};
     }
+    if (scan->has_records && scan->err == OK) {
+        keyspace_check_records(env->keyspace, env->now, entries, scan->entries_count,
+                               scan->omits_payloads);
+    }
     if (!snapshots_on_scan(&node->snapshots, scan, entries)) {
         keyspace_on_scan(env->keyspace, env->now, scan->id, scan->err, entries, scan->entries_count,
                          scan->more);
@@ -179,6 +183,18 @@ static void advance_commits(struct node *node)
     }
 }
 
+/* The store counts the reads that meet a corrupt file, so no reader has to report one. */
+static void report_corrupt_file(struct node *node, const struct storage_stats *storage)
+{
+    if (node->env.state != NODE_SERVING) {
+        return;
+    }
+    if (storage->has_corrupt_file || storage->corrupt_reads > node->corrupt_reads) {
+        keyspace_on_corrupt_file(node->env.keyspace, node->env.now);
+    }
+    node->corrupt_reads = storage->corrupt_reads;
+}
+
 static void on_stats(struct node *node, const struct shell_stats *stats)
 {
     uint64_t budget = node->env.options.cache_bytes;
@@ -197,9 +213,7 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
     keyspace_set_corrupt_slots(node->env.keyspace, stats->storage.corrupt_first_slot,
                                stats->storage.corrupt_end_slot);
     startup_report_corrupt_file(node);
-    if (stats->storage.has_corrupt_file && node->env.state == NODE_SERVING) {
-        keyspace_on_corrupt_file(node->env.keyspace, node->env.now);
-    }
+    report_corrupt_file(node, &stats->storage);
 }
 
 /* -- The network. */

@@ -84,6 +84,7 @@ struct node {
     struct tls_loader tls_loader;
 
     /* node/ */
+    uint64_t corrupt_reads; /* Those of storage_stats that the keyspace has been told about. */
     struct frames frames;
     struct startup startup;
     struct shutdown shutdown;

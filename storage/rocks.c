@@ -692,6 +692,7 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .compactions_running = property(rocks, STORAGE_DATA, "rocksdb.num-running-compactions"),
         .level0_files = level0_files(rocks),
         .has_corrupt_file = rocks->db.has_corrupt_file,
+        .corrupt_reads = atomic_load(&rocks->failures.corrupt_reads),
         .cache_bytes = rocks_filters_count_bytes(&rocks->db),
         .blob_bytes = property(rocks, STORAGE_DATA, "rocksdb.live-blob-file-size"),
         .garbage_bytes = property(rocks, STORAGE_DATA, "rocksdb.live-blob-file-garbage-size"),

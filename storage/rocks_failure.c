@@ -44,6 +44,9 @@ enum err rocks_failure_on_read(struct rocks_failures *failures, const char *what
     if (err != ERR_WOULD_BLOCK) {
         rocks_failure_note(failures, what, status);
     }
+    if (err == ERR_CORRUPT) {
+        atomic_fetch_add(&failures->corrupt_reads, 1);
+    }
     rocksdb_free(status);
     return err;
 }

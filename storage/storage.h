@@ -134,6 +134,7 @@ struct storage_stats {
         level0_files;   /* Of the data family. A flush adds one, and a compaction removes them. */
     bool write_stopped; /* Compaction is so far behind that the store should get no more writes. */
     bool has_corrupt_file;       /* A compaction or the opening has met one. Compaction is off. */
+    uint64_t corrupt_reads;      /* The gets and scans that have met a corrupt file. */
     uint64_t write_delayed_rate; /* Write rate limit in bytes per second; 0 if not throttled. */
     /* A drop of these slots would delete the last corrupt file that was met. The end is exclusive.
      * Both are 0 if there is no such file, or if no drop can delete it. */

@@ -650,10 +650,13 @@ static void scan_done(uv_work_t *work, int status)
 {
     struct disk_task *task = work->data;
     ASSERT(status == 0);
+    bool has_records = task->range.family == STORAGE_DATA && !task->range.is_packed;
     struct event event = {.type = EVENT_DISK_SCAN,
                           .disk_scan = {.id = task->id,
                                         .err = task->err,
                                         .more = task->more,
+                                        .has_records = has_records,
+                                        .omits_payloads = task->range.omits_payloads,
                                         .entries = task->entries,
                                         .entries_count = task->entries_count}};
     task_finished(task);

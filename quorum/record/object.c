@@ -656,8 +656,7 @@ enum err object_decode_verified(struct bytes record, struct arena *arena, struct
     return OK;
 }
 
-enum err object_decode_metadata(struct bytes record, struct bytes key, struct arena *arena,
-                                struct object *out)
+enum err object_verify(struct bytes record, struct bytes key)
 {
     (void)object_split(&record);
     struct reader in = reader_of(record);
@@ -674,7 +673,16 @@ enum err object_decode_metadata(struct bytes record, struct bytes key, struct ar
         !MUTANT(checksum_ignored)) {
         return ERR_CORRUPT;
     }
-    return object_decode_verified(record, arena, out);
+    return OK;
+}
+
+enum err object_decode_metadata(struct bytes record, struct bytes key, struct arena *arena,
+                                struct object *out)
+{
+    enum err err = object_verify(record, key);
+
+    (void)object_split(&record);
+    return err == OK ? object_decode_verified(record, arena, out) : err;
 }
 
 bool object_matches_payload(const struct object *object, struct bytes payload)

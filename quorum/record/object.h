@@ -235,6 +235,9 @@ MUST_CHECK enum err object_decode(struct bytes record, struct bytes key, struct 
 /* Like object_decode, but a separate payload need not follow its metadata, and is left absent. */
 MUST_CHECK enum err object_decode_metadata(struct bytes record, struct bytes key,
                                            struct arena *arena, struct object *out);
+/* Check the format and the checksum of a record without decoding it. A separate payload is not
+ * checked. The errors are those of object_decode. */
+MUST_CHECK enum err object_verify(struct bytes record, struct bytes key);
 /* Return true if `payload` is the one that an object from metadata describes. */
 bool object_matches_payload(const struct object *object, struct bytes payload);
 /* Give such an object its payload, which is borrowed. */

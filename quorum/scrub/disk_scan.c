@@ -7,8 +7,8 @@
  * checksum and compares it with the stored one, which reflects every write. A mismatch proves that
  * the disk has lost a record, without the help of another replica.
  *
- * A partition in which a read has failed is scanned next. It counts as corrupt only if the scan
- * fails too, because the first error may have been transient.
+ * A partition in which a read has failed, or has returned a corrupt record, is scanned next. It
+ * counts as corrupt only if the scan fails too, because the first error may have been transient.
  *
  * A pass ends with the other column families, whose blocks the storage engine verifies. Damage to
  * the metadata would otherwise show only at the next start, and would then cost the whole store.
@@ -687,6 +687,35 @@ uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, ui
         disk_scan->are_others_due = true;
     }
     return count;
+}
+
+static bool is_intact(struct env *env, const struct quorum_scanned *entry, bool omits_payloads)
+{
+    struct object object;
+
+    if (object_is_metadata(entry->value) && !omits_payloads) {
+        return object_decode(entry->value, entry->key, &env->step, &object) == OK;
+    }
+    return object_verify(entry->value, entry->key) == OK;
+}
+
+/* The record may have been replaced since it was read, above all if it is from a snapshot. It is
+ * therefore only a reason to read its partition. */
+void disk_scan_check_records(struct disk_scan *disk_scan, const struct quorum_scanned *entries,
+                             size_t count, bool omits_payloads)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!key_has_slot(entries[i].key)) {
+            continue;
+        }
+        uint16_t partition = partition_of_key(disk_scan->env, entries[i].key);
+        if (!disk_scan_is_due(disk_scan, partition) &&
+            !is_intact(disk_scan->env, &entries[i], omits_payloads) &&
+            may_read(disk_scan, partition) &&
+            !quarantine_has(disk_scan->health->quarantine, entries[i].key)) {
+            disk_scan_request(disk_scan, partition);
+        }
+    }
 }
 
 static bool is_within(const struct disk_scan *disk_scan, uint64_t at_ns, uint64_t age_max_ms)

@@ -7,6 +7,7 @@
 #include "quorum/scrub/largest.h"
 #include "quorum/vnode/summary.h"
 
+struct quorum_scanned;
 struct group_commit;
 struct env;
 struct health;
@@ -86,6 +87,11 @@ uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, ui
 bool disk_scan_require(struct disk_scan *disk_scan, uint16_t partition, uint64_t age_max_ms);
 /* Record that a table or blob file is corrupt. Further calls have no effect. */
 void disk_scan_on_corrupt_file(struct disk_scan *disk_scan);
+/* Verify the checksums of the records that any scan of the data family has returned, and schedule
+ * the partition of each corrupt one to be read next. Unless `omits_payloads`, a separate payload
+ * must follow its metadata. The entries are borrowed. */
+void disk_scan_check_records(struct disk_scan *disk_scan, const struct quorum_scanned *entries,
+                             size_t count, bool omits_payloads);
 /* Return true if a partition is being read, or is scheduled ahead of the regular pass. */
 bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition);
 /* Return true if the column family of the metadata is being read, or is scheduled. */

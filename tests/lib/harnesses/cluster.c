@@ -357,6 +357,9 @@ static void complete_read(struct cluster *cluster, struct pending *pending)
             storage_scan(storage, &pending->range, &arena, &entries,
                          &event->disk_scan.entries_count, &event->disk_scan.more);
         event->disk_scan.entries = entries;
+        event->disk_scan.has_records =
+            pending->range.family == STORAGE_DATA && !pending->range.is_packed;
+        event->disk_scan.omits_payloads = pending->range.omits_payloads;
     }
     cluster_deliver(cluster, pending->host, event);
     buf_release(&value);

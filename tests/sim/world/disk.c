@@ -119,6 +119,9 @@ static void request_run(struct sim *sim, struct sim_event *at)
         event.disk_scan.entries = request->entries;
         event.disk_scan.entries_count = request->entries_count;
         event.disk_scan.more = request->more;
+        event.disk_scan.has_records =
+            request->range.family == STORAGE_DATA && !request->range.is_packed;
+        event.disk_scan.omits_payloads = request->range.omits_payloads;
     } else {
         event = (struct event){.type = EVENT_DISK_READ,
                                .disk_read = {.id = request->id,

@@ -586,6 +586,9 @@ START_TEST(bad_block_is_reported_and_never_a_short_answer)
     ck_assert_int_eq(storage_scan(storage, &range, &arena, &entries, &count, &more), ERR_CORRUPT);
     ck_assert_ptr_nonnull(strstr(storage_failure(storage), "Corruption"));
     ck_assert_int_eq(commit_batch(storage, 100), OK); /* A failed read is not fatal. */
+    struct storage_stats stats;
+    storage_stats(storage, &stats);
+    ck_assert_uint_gt(stats.corrupt_reads, corrupt); /* The gets and the scan. */
     ck_assert_int_eq(storage_sync(storage), OK);
     arena_release(&arena);
     buf_release(&buf);
