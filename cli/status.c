@@ -100,10 +100,11 @@ static int query_once(const struct status *status, bool may_retry)
     if (!may_retry || is_lasting || (reply != NULL && !not_ready)) {
         exit_status = !print_reply(status, redis, reply) ? 1 : not_ready ? EXIT_NOT_READY : 0;
     }
-    if (may_retry && is_lasting) {
+    if (is_lasting) {
         (void)fflush(stdout);
         fprintf(stderr, "ringfort status: waiting does not help: every restart of this host makes "
-                        "some keys unavailable, so plan an outage, or add hosts or replicas\n");
+                        "some keys unavailable, so plan an outage, or see \"When no restart is "
+                        "safe\" in docs/operating/upgrade.md\n");
     }
     freeReplyObject(reply);
     redis_client_free(redis);

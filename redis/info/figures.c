@@ -155,18 +155,56 @@ const struct figures *figures_take(struct clients *clients)
     return figures;
 }
 
+/* Return a reason in the form that `ringfort status` recognizes, if `needing` partitions have no
+ * `quorum` without this host. While partitions move, the need may end by itself. */
+static const char *describe_need(struct clients *clients, uint32_t needing, const char *quorum,
+                                 const char *remedy)
+{
+    const struct cluster_view *view = clients_view(clients);
+
+    return arena_printf(&clients->arena, "%u of %u partitions have no %s without this host%s%s",
+                        needing, view->agreed->partitions_count, quorum,
+                        view->moving == 0 ? ": plan an outage, or " : "",
+                        view->moving == 0 ? remedy : "");
+}
+
+static const char *why_database_needs_host(struct clients *clients, const struct cluster_view *view)
+{
+    const struct ring_member *self = &view->agreed->members[view->self].ring;
+    struct redundancy_quorums previous = {0};
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        const struct options_database *database = &clients->options->databases[i];
+        const struct redundancy_quorums quorums = {database->r, database->w,
+                                                   options_database_regional(clients->options, i)};
+        if (quorums.r == previous.r && quorums.w == previous.w &&
+            quorums.is_regional == previous.is_regional) {
+            continue;
+        }
+        previous = quorums;
+        uint32_t needing = redundancy_count_needing_host_for(view->agreed, self, &quorums);
+        if (needing > 0) {
+            return describe_need(clients, needing,
+                                 arena_printf(&clients->arena, "%squorum for database %u",
+                                              quorums.is_regional ? "regional " : "", i),
+                                 "change its quorums; see \"When no restart is safe\" in "
+                                 "docs/operating/upgrade.md");
+        }
+    }
+    return NULL;
+}
+
 /* The only host of a cluster is exempt, because no other one could ever serve in its place. */
 static const char *why_host_is_needed(struct clients *clients, const struct cluster_view *view)
 {
     const struct configuration *agreed = view->agreed;
-    uint32_t needing = redundancy_count_needing_host(agreed, view->members[view->self].name);
 
-    if (needing == 0 || (configuration_count_hosts(agreed, 2) < 2 && view->moving == 0)) {
+    if (configuration_count_hosts(agreed, 2) < 2 && view->moving == 0) {
         return NULL;
     }
-    return arena_printf(&clients->arena, "%u of %u partitions have no quorum without this host%s",
-                        needing, agreed->partitions_count,
-                        view->moving == 0 ? ": plan an outage, or add hosts or replicas" : "");
+    uint32_t needing = redundancy_count_needing_host(agreed, view->members[view->self].name);
+    return needing > 0 ? describe_need(clients, needing, "quorum", "add hosts or replicas")
+                       : why_database_needs_host(clients, view);
 }
 
 /* Write the old and new replicas of a partition that are on other hosts to `out`, and return their

@@ -117,3 +117,79 @@ uint32_t redundancy_count_needing_host(const struct configuration *configuration
     }
     return count;
 }
+
+/* Return whether a quorum of `size` replicas needs the host. A set that is smaller than N uses the
+ * quorums of the cluster instead. */
+static bool global_quorum_needs_host(const struct configuration *configuration,
+                                     const struct configured_set *set, const char *name,
+                                     unsigned size)
+{
+    unsigned on_host = count_on_host(configuration, set, name);
+
+    return on_host > 0 && set->count >= configuration->n && set->count - on_host < size;
+}
+
+/* Return whether a quorum of the replicas in the region of `host` needs that host. */
+static bool regional_quorum_needs_host(const struct configuration *configuration,
+                                       const struct configured_set *set,
+                                       const struct ring_member *host,
+                                       const struct redundancy_quorums *quorums)
+{
+    unsigned on_host = count_on_host(configuration, set, host->name), local = 0;
+
+    for (unsigned i = 0; on_host > 0 && i < set->count; i++) {
+        local += region_is_same(configuration->members[set->members[i]].ring.rack, host->rack);
+    }
+    unsigned r = quorums->r != 0 ? quorums->r : local / 2 + 1;
+    unsigned w = quorums->w != 0 ? quorums->w : local / 2 + 1;
+    return on_host > 0 && local < on_host + MAX(r, w);
+}
+
+/* The quorums that the members on other hosts use for a database. */
+struct scopes {
+    bool is_global;
+    bool is_regional; /* In the region of the host in question. */
+};
+
+static struct scopes scopes_in_use(const struct configuration *configuration,
+                                   const struct ring_member *host, bool is_regional)
+{
+    struct scopes scopes = {.is_global = !is_regional};
+
+    for (unsigned i = 0; is_regional && i < configuration->members_count; i++) {
+        const struct ring_member *other = &configuration->members[i].ring;
+        if (configuration->members[i].status >= MEMBER_REMOVED ||
+            host_is_same(other->name, host->name)) {
+            continue;
+        }
+        if (region_is_same(other->rack, host->rack)) {
+            scopes.is_regional = true;
+        } else if (region_counts_find(&configuration->regions, other->rack) < 0) {
+            scopes.is_global = true; /* A region without replicas uses global quorums. */
+        }
+    }
+    return scopes;
+}
+
+uint32_t redundancy_count_needing_host_for(const struct configuration *configuration,
+                                           const struct ring_member *host,
+                                           const struct redundancy_quorums *quorums)
+{
+    const struct scopes scopes = scopes_in_use(configuration, host, quorums->is_regional);
+    unsigned size = MAX(quorums->r, quorums->w);
+    uint32_t count = 0;
+
+    for (uint32_t p = 0; p < configuration->partitions_count; p++) {
+        const struct configured_partition *partition = &configuration->partitions[p];
+        const struct configured_set *sets[] = {&partition->old, &partition->new};
+        bool is_needed = false;
+        for (size_t i = 0; i < ARRAY_COUNT(sets); i++) {
+            is_needed |= scopes.is_global &&
+                         global_quorum_needs_host(configuration, sets[i], host->name, size);
+            is_needed |= scopes.is_regional &&
+                         regional_quorum_needs_host(configuration, sets[i], host, quorums);
+        }
+        count += is_needed;
+    }
+    return count;
+}

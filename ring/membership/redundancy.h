@@ -18,3 +18,17 @@ bool redundancy_has_single_regional_copy(const struct region_counts *regions);
 /* Return the number of partitions that have no read or no write quorum without the host of the
  * member `name`. */
 uint32_t redundancy_count_needing_host(const struct configuration *configuration, const char *name);
+
+/* The quorums that a database has in place of those of the cluster. */
+struct redundancy_quorums {
+    unsigned r, w;    /* 0 selects the cluster's, or a majority of the region's replicas. */
+    bool is_regional; /* Only the replicas in the region of the client's node count. */
+};
+
+/* Return the number of partitions for which some other host could not form these quorums without
+ * the host of the member `host`. The quorums of the cluster are not examined. For example, with
+ * eu=2,us=3,tie=1, a regional quorum in eu needs both replicas there. The only host of the region
+ * tie is not needed, because no other host uses the quorums of that region. */
+uint32_t redundancy_count_needing_host_for(const struct configuration *configuration,
+                                           const struct ring_member *host,
+                                           const struct redundancy_quorums *quorums);
