@@ -75,7 +75,7 @@ static bool connect_all(struct bench *bench)
     }
     for (unsigned i = 0; i < bench->options.connections; i++) {
         struct target *target = &bench->target;
-        target->options.loopback_source = NULL; /* Leave the reserved connections to operators. */
+        target->options.is_operator = false; /* Leave the reserved connections to operators. */
         target->options.timeout_ms = (int)(bench->options.timeout_s * 1000);
         bench->connections[i] =
             target_connect_member(target, &bench->cluster.members[i % bench->cluster.count]);

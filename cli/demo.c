@@ -522,7 +522,8 @@ static int demo_run(struct demo *demo)
     } else if (interrupted) {
         status = 0;
     }
-    (void)supervisor_stop(&demo->supervisor, DEMO_STOP_MS);
+    (void)supervisor_stop(&demo->supervisor,
+                          demo->config.options->shutdown_delay_ms + DEMO_STOP_MS);
     supervisor_release(&demo->supervisor);
     return status;
 }

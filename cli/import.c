@@ -77,7 +77,7 @@ static bool parse_source(struct import *import, char *text)
         return refuse(problem);
     }
     /* The target can be Redis, whose protected mode accepts only the usual loopback address. */
-    import->target.options.loopback_source = NULL;
+    import->target.options.is_operator = false;
     import->name = arena_printf(&import->arena, "%s:%d", import->source.host, import->source.port);
     if (options->user != NULL && options->password == NULL) {
         return refuse("the source's user needs a password");

@@ -392,7 +392,7 @@ static int supervise(struct service *service, const char *subcommand)
                  service->options->client_listen);
         status = watch(service);
         systemd_report_stopping();
-        if (!supervisor_stop(&service->supervisor, STOP_MS)) {
+        if (!supervisor_stop(&service->supervisor, service->options->shutdown_delay_ms + STOP_MS)) {
             status = MAX(status, 1);
         }
         supervisor_release(&service->supervisor);

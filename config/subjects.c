@@ -19,7 +19,8 @@ static const struct option_subject SUBJECTS[] = {
     {"Timeouts and failure detection",
      "How long a node waits for others, and how far their clocks may differ. See "
      "[Failure modes](../operating/failure-modes.md).",
-     {"request-timeout-ms", "max-clock-drift-ms", "peer-alive-ms", "gossip-*"}},
+     {"request-timeout-ms", "max-clock-drift-ms", "peer-alive-ms", "shutdown-delay-ms",
+      "gossip-*"}},
     {"Disk and durability",
      "When writes reach the disk, how much of it stays free, and when deleted data leaves it. See "
      "[Failure modes](../operating/failure-modes.md).",

@@ -391,6 +391,10 @@ OPTION("hedge-ms", uint32_t, hedge_ms, RANGE(NUMBER, 1, 60000), "50", SET_AT_RUN
     "the first replica has been measured.", OPTION_INTERNAL)
 OPTION("peer-alive-ms", uint32_t, peer_alive_ms, RANGE(NUMBER, 10, 60000), "1000", SET_AT_RESTART,
     "A peer that has sent nothing for this long is considered down.")
+OPTION("shutdown-delay-ms", uint32_t, shutdown_delay_ms, RANGE(NUMBER, 0, 60000), "0",
+    SET_AT_RESTART,
+    "How long a node that is told to stop keeps serving, while it fails /readyz and gives up its "
+    "clients. Choose more than a load balancer needs to notice that.")
 OPTION("gossip-probe-ms", uint32_t, gossip_probe_ms, RANGE(NUMBER, 0, 60000), "500", SET_AT_RESTART,
     "Interval between UDP probes of the gossip failure detector, multiplied by the local health "
     "score plus 1. 0 disables gossip.")

@@ -207,6 +207,7 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
     keyspace_set_old_store(node->env.keyspace,
                            stats->old_stores.count > 0 || stats->old_stores.is_deleting);
     clients_on_stats(node->clients, node->env.now);
+    member_health_set_at_max_clients(&node->health, clients_are_at_limit(node->clients));
     capacity_on_stats(&node->capacity);
     member_health_on_stats(&node->health);
     disk_space_on_stats(&node->disk_space, member_health_stops_writes(&node->health));
@@ -315,6 +316,9 @@ static void dispatch(struct node *node, const struct event *event)
     case EVENT_STOP:
         shutdown_begin(node);
         return;
+    case EVENT_ANNOUNCE_STOP:
+        shutdown_announce(node);
+        return;
     case EVENT_BATCH_END:
         on_batch_end(node);
         return;
@@ -407,6 +411,16 @@ bool node_accepts_traffic(struct node *node)
 {
     ASSERT(node->clients != NULL);
     return !node_has_left(node) && clients_accept_traffic(node->clients, node->env.now);
+}
+
+bool node_has_announced_stop(const struct node *node)
+{
+    return node->shutdown.is_announced;
+}
+
+bool node_is_draining(const struct node *node)
+{
+    return node->env.state == NODE_STOPPING;
 }
 
 bool node_has_left(const struct node *node)

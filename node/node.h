@@ -49,6 +49,10 @@ bool node_is_ready(struct node *node, struct buf *status);
 /* Return whether new clients should be sent to the node (redis/info/alerts.h). Call it between
  * steps, after EVENT_START. */
 bool node_accepts_traffic(struct node *node);
+/* Return whether a stop was requested by EVENT_ANNOUNCE_STOP, or by SHUTDOWN without NOW. */
+bool node_has_announced_stop(const struct node *node);
+/* Return whether the graceful shutdown is under way, so that the node needs no new connections. */
+bool node_is_draining(const struct node *node);
 /* Return whether the node has left the cluster during this run. */
 bool node_has_left(const struct node *node);
 /* Return whether it has also seen that other members hold all its partitions. */

@@ -70,6 +70,36 @@ void shutdown_begin(struct node *node)
     shutdown_step(node);
 }
 
+static void on_delay_end(void *context, struct timer *timer)
+{
+    struct node *node = context;
+
+    timer_cancel(node->env.timers, timer);
+    if (node->env.state == NODE_SERVING) {
+        shutdown_begin(node);
+    }
+}
+
+void shutdown_announce(struct node *node)
+{
+    struct node_env *env = &node->env;
+    uint32_t delay_ms = env->options.shutdown_delay_ms;
+
+    if (node->shutdown.is_announced) {
+        return;
+    }
+    node->shutdown.is_announced = true;
+    if (delay_ms == 0 || env->state != NODE_SERVING || !view_cache_get(&node->view)->ready) {
+        shutdown_begin(node);
+        return;
+    }
+    node_env_log_change(env, LOG_INFO, "this node gives up its clients, and stops in %u ms",
+                        delay_ms);
+    member_health_announce_stop(&node->health);
+    node->shutdown.delay = (struct timer){.fire = on_delay_end, .context = node};
+    timer_set(env->timers, &node->shutdown.delay, node_env_after_ns(env, delay_ms));
+}
+
 void shutdown_step(struct node *node)
 {
     if (node->env.state != NODE_STOPPING || shutdown_is_final(node) || !is_drained(node)) {

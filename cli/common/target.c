@@ -1,7 +1,6 @@
 #include "cli/common/target.h"
 
 #include "node/io/config_file.h"
-#include "redis/session/login.h"
 #include "ring/host.h"
 
 #include <hiredis/hiredis.h>
@@ -95,8 +94,7 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
     options->uses_tls = options->uses_tls || options->tls.ca_file != NULL ||
                         options->tls.cert_file != NULL || options->tls.is_insecure ||
                         options->server_name != NULL;
-    /* A node reserves connections beyond max-clients for this address. */
-    options->loopback_source = syntax->takes_node_options ? NULL : LOGIN_CLI_ADDRESS;
+    options->is_operator = !syntax->takes_node_options;
     if (password_file != NULL) {
         options->password = target->password;
     }

@@ -35,6 +35,7 @@ static bool store(struct health_report *stored, struct health_report report)
     if (stored->is_known == report.is_known && stored->disk_is_slow == report.disk_is_slow &&
         stored->disk_is_too_slow == report.disk_is_too_slow &&
         stored->has_corrupt_file == report.has_corrupt_file &&
+        memcmp(&stored->clients, &report.clients, sizeof(report.clients)) == 0 &&
         stored->unreached_count == report.unreached_count &&
         (size == 0 || memcmp(stored->unreached, report.unreached, size) == 0)) {
         return false;
@@ -121,10 +122,12 @@ static bool can_take_clients(const struct member_health *health, uint16_t member
     const struct member_table *members = health->members;
     const struct link_peer *peer = &health->links->peers[member];
     const struct health_report *report = &health->reports[member];
-    bool is_no_better = health->is_withdrawn ? report->disk_is_too_slow : report->disk_is_slow;
+    bool is_no_better = health->is_withdrawn || health->clients.stops_soon
+                            ? report->disk_is_too_slow
+                            : report->disk_is_slow;
 
     if (!peer->live || peer->status.rebuilding || peer->status.stopping ||
-        (is_no_better && !MUTANT(all_hung_nodes_withdraw))) {
+        report->clients.stops_soon || (is_no_better && !MUTANT(all_hung_nodes_withdraw))) {
         return false;
     }
     /* The clients of a regional database must stay in their region. */
@@ -141,6 +144,45 @@ static bool has_better_partner(const struct member_health *health)
         }
     }
     return false;
+}
+
+/* If all members stop together, each keeps its slots, so that the slot map stays complete. */
+static void decide_on_clients(struct member_health *health)
+{
+    bool gives_up = false;
+
+    for (uint16_t i = 0; health->clients.stops_soon && i < health->members->count; i++) {
+        gives_up |= is_other_member(health, i) && can_take_clients(health, i);
+    }
+    if (gives_up != health->clients.gives_up_clients) {
+        health->clients.gives_up_clients = gives_up;
+        node_env_mark(health->env, DIRTY_VIEW | DIRTY_HEARTBEAT);
+    }
+}
+
+void member_health_announce_stop(struct member_health *health)
+{
+    health->clients.stops_soon = true;
+    node_env_mark(health->env, DIRTY_VIEW | DIRTY_HEARTBEAT);
+    decide_on_clients(health);
+}
+
+void member_health_set_at_max_clients(struct member_health *health, bool is_at_max_clients)
+{
+    struct node_env *env = health->env;
+
+    if (is_at_max_clients == health->clients.is_at_max_clients) {
+        return;
+    }
+    health->clients.is_at_max_clients = is_at_max_clients;
+    node_env_mark(env, DIRTY_VIEW);
+    if (is_at_max_clients) {
+        node_env_log_change(env, LOG_WARNING,
+                            "this node has reached max-clients (%u), and refuses new clients",
+                            env->options.max_clients);
+    } else {
+        node_env_log_change(env, LOG_INFO, "this node accepts new clients again");
+    }
 }
 
 void member_health_on_stats(struct member_health *health)
@@ -246,6 +288,8 @@ bool member_health_update(struct member_health *health)
     struct health_report lasting = {
         .disk_is_slow = is_too_slow, .disk_is_too_slow = is_too_slow, .unreached = lost};
 
+    decide_on_clients(health);
+    own.clients = lasting.clients = health->clients;
     own.has_corrupt_file = lasting.has_corrupt_file =
         keyspace_has_corrupt_file(health->env->keyspace);
     for (uint16_t i = 0; i < health->members->count; i++) {
@@ -292,6 +336,9 @@ struct control_health member_health_report_to(const struct member_health *health
     return (struct control_health){.disk_is_slow = report->disk_is_slow,
                                    .disk_hangs = report->disk_is_too_slow,
                                    .has_corrupt_file = report->has_corrupt_file,
+                                   .is_at_max_clients = report->clients.is_at_max_clients,
+                                   .stops_soon = report->clients.stops_soon,
+                                   .gives_up_clients = report->clients.gives_up_clients,
                                    .unreached = unreached,
                                    .unreached_count = count,
                                    .heard = heard->members,
@@ -309,6 +356,9 @@ void member_health_on_report(struct member_health *health, uint16_t member,
         checked.disk_is_slow = report->disk_is_slow || report->disk_hangs;
         checked.disk_is_too_slow = report->disk_hangs;
         checked.has_corrupt_file = report->has_corrupt_file;
+        checked.clients = (struct client_state){.is_at_max_clients = report->is_at_max_clients,
+                                                .stops_soon = report->stops_soon,
+                                                .gives_up_clients = report->gives_up_clients};
         health->has_seen_corrupt_partner |= report->has_corrupt_file && is_partner(health, member);
         store_heard(health, member, report->heard, (uint16_t)report->heard_count);
         for (uint32_t i = 0; i < report->unreached_count; i++) {
@@ -380,4 +430,9 @@ void member_health_describe(const struct member_health *health, uint16_t member,
         out->disk_is_too_slow = report->disk_is_too_slow;
         out->is_withdrawn = health->links->peers[member].status.is_withdrawn;
     }
+    struct client_state clients =
+        member == health->members->self ? health->clients : report->clients;
+    out->is_at_max_clients = clients.is_at_max_clients;
+    out->stops_soon = clients.stops_soon;
+    out->is_withdrawn |= clients.gives_up_clients;
 }

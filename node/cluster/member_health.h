@@ -20,17 +20,28 @@
  * better disk, so some node always keeps the clients. It remains a replica, because a quorum may
  * still need it.
  *
+ * A node that has announced its stop gives up its clients too, likewise only while another member
+ * can take them. Its disk is sound, so it passes no requests on, and no replica avoids it.
+ *
  * A report lists all partners that its sender cannot reach. Of the other such members, it lists one
  * that is alive according to gossip, or else one that may be. That suffices to hold back a restart,
  * and keeps the size of a report independent of the size of the cluster.
  *
  * Partners get every change within a second. The other members get only what lasts: a disk that is
- * too slow, a corrupt file, and the loss of a partner that is alive according to gossip. The death
- * of a member therefore does not make each of the others ping the whole cluster. */
+ * too slow, a corrupt file, its state toward clients, and the loss of a partner that is alive
+ * according to gossip. The death of a member therefore does not make each of the others ping the
+ * whole cluster. */
 #pragma once
 
 #include "node/cluster/liveness.h"
 #include "node/peer/control.h"
+
+/* Whether a member takes clients, apart from the state of its disk. */
+struct client_state {
+    bool is_at_max_clients;
+    bool stops_soon;
+    bool gives_up_clients; /* Only with stops_soon. */
+};
 
 /* The caller sets the pointers to modules and zeroes the rest. */
 struct member_health {
@@ -42,9 +53,11 @@ struct member_health {
     unsigned late_count; /* The late samples since the disk was last prompt. */
     uint64_t late_ns;    /* The time of the last one. */
     bool is_withdrawn;
+    struct client_state clients;
     bool has_seen_corrupt_partner; /* Since this process began. */
     struct health_report {
         bool is_known, disk_is_slow, disk_is_too_slow, has_corrupt_file;
+        struct client_state clients;
         uint16_t unreached_count;
         uint16_t *unreached;              /* Owned. */
     } reports[CONFIGURATION_MEMBERS_MAX]; /* This node's own entry is what its partners get. */
@@ -61,6 +74,10 @@ struct member_health {
 void member_health_release(struct member_health *health);
 /* Judge this node's disk by new shell statistics, and withdraw or return if that is due. */
 void member_health_on_stats(struct member_health *health);
+/* Record whether this node has reached max-clients, and log a change. */
+void member_health_set_at_max_clients(struct member_health *health, bool is_at_max_clients);
+/* Tell all members that this node is about to stop, and give up its clients if possible. */
+void member_health_announce_stop(struct member_health *health);
 /* Return true if this node has withdrawn, and one operation on its disk outlasts a request. It
  * could then acknowledge no write in time, and further writes would only fill its memory. */
 bool member_health_stops_writes(const struct member_health *health);

@@ -2,6 +2,7 @@
 
 #include "base/base64.h"
 #include "config/address.h"
+#include "redis/session/login.h"
 
 #include <strings.h>
 
@@ -87,13 +88,17 @@ static void on_auth(struct exchange *exchange, redisReply *const *replies)
 /* The probe has succeeded unless authentication is required. The user need not be allowed PING. */
 static void on_probe(struct exchange *exchange, redisReply *const *replies)
 {
-    if (replies[0]->type == REDIS_REPLY_ERROR &&
-        strncmp(replies[0]->str, "NOPERM ", strlen("NOPERM ")) != 0) {
+    if (replies[0]->type != REDIS_REPLY_ERROR) {
+        return;
+    }
+    if (strncmp(replies[0]->str, "NOAUTH ", strlen("NOAUTH ")) == 0) {
+        exchange_fail(exchange, 401, "NOAUTH", "Authentication required.");
+    } else if (strncmp(replies[0]->str, "NOPERM ", strlen("NOPERM ")) != 0) {
         (void)exchange_check(exchange, replies[0]);
     }
 }
 
-bool access_queue_login(struct exchange *exchange)
+bool access_queue_login(struct exchange *exchange, bool is_operator)
 {
     const char *header = exchange_header(exchange, "Authorization");
     struct bytes user, password;
@@ -105,11 +110,31 @@ bool access_queue_login(struct exchange *exchange)
     if (user.size == 0) {
         user = BYTES_LITERAL("default");
     }
-    exchange_command(exchange, 3, (struct bytes[]){BYTES_LITERAL("AUTH"), user, password});
+    if (is_operator) {
+        exchange_command(exchange, 7,
+                         (struct bytes[]){BYTES_LITERAL("HELLO"), BYTES_LITERAL("2"),
+                                          BYTES_LITERAL("AUTH"), user, password,
+                                          BYTES_LITERAL("SETNAME"),
+                                          BYTES_LITERAL(LOGIN_OPERATOR_NAME)});
+    } else {
+        exchange_command(exchange, 3, (struct bytes[]){BYTES_LITERAL("AUTH"), user, password});
+    }
     return true;
 }
 
-void access_authenticate(struct exchange *exchange)
+static void queue_probe(struct exchange *exchange, bool is_operator)
+{
+    if (is_operator) {
+        exchange_command(exchange, 4,
+                         (struct bytes[]){BYTES_LITERAL("HELLO"), BYTES_LITERAL("2"),
+                                          BYTES_LITERAL("SETNAME"),
+                                          BYTES_LITERAL(LOGIN_OPERATOR_NAME)});
+    } else {
+        exchange_command(exchange, 1, &BYTES_LITERAL("PING"));
+    }
+}
+
+void access_authenticate(struct exchange *exchange, bool is_operator)
 {
     const char *header = exchange_header(exchange, "Authorization");
 
@@ -124,9 +149,9 @@ void access_authenticate(struct exchange *exchange)
                       "this node has no password, so it serves data only to its own machine, as "
                       "localhost or by IP address; set requirepass, or allow-open yes");
     } else if (header == NULL) {
-        exchange_command(exchange, 1, &BYTES_LITERAL("PING"));
+        queue_probe(exchange, is_operator);
         exchange_await(exchange, on_probe);
-    } else if (!access_queue_login(exchange)) {
+    } else if (!access_queue_login(exchange, is_operator)) {
         exchange_fail(exchange, 401, "NOAUTH", "only Basic authentication is supported");
     } else {
         exchange_await(exchange, on_auth);

@@ -12,8 +12,9 @@
 #include "node/http/exchange.h"
 
 /* Set the response to 401 or 403, or start the authentication of the exchange's session. If that
- * succeeds, the exchange ends up without a response and without awaited replies. */
-void access_authenticate(struct exchange *exchange);
-/* If the request has credentials and may run commands, queue an AUTH and return true. Otherwise
+ * succeeds, the exchange ends up without a response and without awaited replies. With
+ * `is_operator`, the session may use the slots beyond max-clients. */
+void access_authenticate(struct exchange *exchange, bool is_operator);
+/* If the request has credentials and may run commands, queue a login and return true. Otherwise
  * return false, and set no response. */
-bool access_queue_login(struct exchange *exchange);
+bool access_queue_login(struct exchange *exchange, bool is_operator);

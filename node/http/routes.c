@@ -48,7 +48,7 @@ static void on_metrics_login(struct exchange *exchange, redisReply *const *repli
  * served in any case, so that a wrong password does not silence the alerts. */
 static void serve_metrics(struct exchange *exchange)
 {
-    if (!access_queue_login(exchange)) {
+    if (!access_queue_login(exchange, true /* is_operator */)) {
         serve_page(exchange);
         return;
     }
@@ -126,7 +126,7 @@ void routes_on_headers(struct exchange *exchange)
                       arena_printf(&exchange->arena, "the methods are %s", route->methods));
         exchange_set_header(exchange, "Allow", route->methods);
     } else if (route->runs_commands) {
-        access_authenticate(exchange);
+        access_authenticate(exchange, route->handle != keys_handle /* is_operator */);
     }
 }
 

@@ -4,6 +4,7 @@
 #include "config/options.h"
 #include "node/tls/session.h"
 #include "redis/resp/spec.h"
+#include "redis/session/login.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -32,6 +33,7 @@ struct redis_client {
     size_t consumed;  /* Bytes of `input` that have gone to `reader` or to the caller. */
     bool has_received, was_refused;
     bool is_in_other_cluster;
+    bool has_cli_address;       /* The source address is LOGIN_CLI_ADDRESS. */
     char error[TLS_ERROR_SIZE]; /* Empty until the connection fails. */
 };
 
@@ -215,10 +217,9 @@ static int dial_address(struct redis_client *client, const struct addrinfo *to, 
     if (fd < 0) {
         return errno;
     }
-    if (source != NULL && to->ai_family == AF_INET && is_loopback(to) &&
-        inet_pton(AF_INET, source, &from.sin_addr) == 1) {
-        (void)bind(fd, (const struct sockaddr *)&from, sizeof(from)); /* Any source will do. */
-    }
+    client->has_cli_address = source != NULL && to->ai_family == AF_INET && is_loopback(to) &&
+                              inet_pton(AF_INET, source, &from.sin_addr) == 1 &&
+                              bind(fd, (const struct sockaddr *)&from, sizeof(from)) == 0;
     int error = connect(fd, to->ai_addr, to->ai_addrlen) == 0 ? 0 : errno;
     if (error == EINPROGRESS) {
         struct pollfd ready = {.fd = fd, .events = POLLOUT};
@@ -275,14 +276,33 @@ static bool handshake(struct redis_client *client, const struct tls_client_optio
     return is_ok && redis_client_flush(client);
 }
 
-static void log_in(struct redis_client *client, const char *user, const char *password)
+/* Send the password. An operator also gives its name, because a tunnel can hide its address. */
+static void log_in(struct redis_client *client, const struct redis_client_options *options)
 {
-    redisReply *reply =
-        redis_client_command(client, "AUTH %s %s", user != NULL ? user : "default", password);
+    redisReply *reply = redis_client_command(
+        client,
+        options->is_operator ? "HELLO 2 AUTH %s %s SETNAME " LOGIN_OPERATOR_NAME : "AUTH %s %s",
+        options->user != NULL ? options->user : "default", options->password);
 
     if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
         client->was_refused = !redis_client_is_retryable(reply);
-        (void)fail(client, "the password was refused: ", reply->str);
+        (void)fail(client,
+                   redis_reply_has_code(reply, "WRONGPASS") ? "the password was refused: "
+                                                            : "the connection was refused: ",
+                   reply->str);
+    }
+    freeReplyObject(reply);
+}
+
+/* Name an operator that has no password. If one is needed, the next command says so. */
+static void introduce(struct redis_client *client)
+{
+    redisReply *reply = redis_client_command(client, "HELLO 2 SETNAME " LOGIN_OPERATOR_NAME);
+
+    if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+        strcmp(reply->str, LOGIN_FULL_ERROR) == 0) {
+        client->was_refused = true;
+        (void)fail(client, "the connection was refused: ", reply->str);
     }
     freeReplyObject(reply);
 }
@@ -318,13 +338,16 @@ struct redis_client *redis_client_connect(const char *host, int port,
     buf_init(&client->queued, SIZE_MAX);
     buf_init(&client->sending, SIZE_MAX);
     buf_init(&client->input, SIZE_MAX);
-    bool is_ok = dial(client, host, port, options->loopback_source, &is_local);
+    bool is_ok =
+        dial(client, host, port, options->is_operator ? LOGIN_CLI_ADDRESS : NULL, &is_local);
     if (is_ok && options->uses_tls) {
         const char *name = options->server_name != NULL || is_local ? options->server_name : host;
         is_ok = handshake(client, &options->tls, name != NULL && name[0] == '\0' ? NULL : name);
     }
     if (is_ok && options->password != NULL) {
-        log_in(client, options->user, options->password);
+        log_in(client, options);
+    } else if (is_ok && options->is_operator && !client->has_cli_address) {
+        introduce(client);
     }
     if (options->cluster_name != NULL) {
         check_cluster(client, options->cluster_name);

@@ -26,9 +26,9 @@ struct redis_client_options {
     /* The name for which the server's certificate must be valid. By default that is the host,
      * unless it has a loopback address, which certificates rarely list. "" accepts any name. */
     const char *server_name;
-    const char *cluster_name;    /* The cluster to which the server must belong. */
-    const char *loopback_source; /* The source address of a connection to 127.0.0.0/8. */
-    int timeout_ms;              /* -1 waits forever. */
+    const char *cluster_name; /* The cluster to which the server must belong. */
+    bool is_operator;         /* Use the slots beyond max-clients (redis/session/login.h). */
+    int timeout_ms;           /* -1 waits forever. */
 };
 
 /* Return the options with which the node that has `options` connects to another member: `given`,

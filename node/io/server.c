@@ -78,7 +78,7 @@ struct server {
     uint64_t unchecked_bytes;   /* Bytes written since the last check of the free disk space. */
     bool is_upkeep_due;         /* The job of this second has not started yet. */
     uint64_t signal_ns;         /* Time of the first stop signal, or 0. */
-    bool is_stopping;           /* EVENT_STOP was sent. */
+    bool is_stopping;           /* The node has been told to stop, at once or after a delay. */
     bool is_stopped;            /* EFFECT_STOPPED was received; no more steps run. */
     bool restarts;              /* The node starts again after it has stopped. */
     bool sets_store_aside;      /* It restarts with an empty store. */
@@ -262,7 +262,7 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_REJOIN:
         snprintf(server->rejoin_address, sizeof(server->rejoin_address), "%s",
                  effect->rejoin.address);
-        server->restarts = true;
+        server->restarts |= !server->is_stopping;
         break;
     case EFFECT_LOG:
         if (effect->log.is_state_change) {
@@ -288,6 +288,7 @@ static const char *work_of_event(enum event_type type)
     switch (type) {
     case EVENT_START:
     case EVENT_STOP:
+    case EVENT_ANNOUNCE_STOP:
         return "starting or stopping";
     case EVENT_BATCH_END:
         return "writing to the store";
@@ -556,6 +557,19 @@ static void stop_gracefully(struct server *server)
     step_all(server, &event);
 }
 
+/* Keep up with a stop that the core has announced. The listeners stay open during its delay. */
+static void follow_announced_stop(struct server *server)
+{
+    if (!node_has_announced_stop(server->node)) {
+        return;
+    }
+    server->is_stopping = true;
+    if (node_is_draining(server->node)) {
+        client_set_unlisten(&server->clients);
+        start_stop_timeout(server);
+    }
+}
+
 /* Return the CPU use since the previous call, given the process's total. The first call gives 0. */
 static uint64_t measure_cpu_percent(struct server *server, uint64_t cpu_us)
 {
@@ -641,6 +655,7 @@ static void on_iteration_end(void *context)
 {
     struct server *server = context;
     end_batches(server);
+    follow_announced_stop(server);
     http_flush(&server->http);
     disk_start_reads(&server->disk);
     server->loop.waits_for_disk = !list_empty(&server->disk.tasks_waiting);
@@ -811,6 +826,20 @@ static void on_second(uv_timer_t *handle)
 
 /* --- Shutdown --------------------------------------------------------------------------------- */
 
+static void on_further_signal(struct server *server, const char *name, uint64_t now_ns)
+{
+    if (now_ns - server->signal_ns < SECOND_SIGNAL_MS * NS_PER_MS) {
+        return; /* The same signal was sent to the process and to its group. */
+    }
+    if (server->is_stopped || node_is_draining(server->node)) {
+        log_fatal(&server->log, "received %s again: exiting now, the next start will recover",
+                  name);
+    }
+    server->signal_ns = now_ns;
+    log_line(&server->log, LOG_INFO, "received %s again: ending shutdown-delay-ms early", name);
+    stop_gracefully(server);
+}
+
 static void on_signal(uv_signal_t *handle, int number)
 {
     struct server *server = handle->data;
@@ -820,12 +849,9 @@ static void on_signal(uv_signal_t *handle, int number)
         tls_reload_now(&server->tls);
         return;
     }
-    if (server->signal_ns != 0 && now_ns - server->signal_ns >= SECOND_SIGNAL_MS * NS_PER_MS) {
-        log_fatal(&server->log, "received %s again: exiting now, the next start will recover",
-                  name);
-    }
     if (server->signal_ns != 0) {
-        return; /* The same signal was sent to the process and to its group. */
+        on_further_signal(server, name, now_ns);
+        return;
     }
     server->signal_ns = now_ns;
     log_line(&server->log, LOG_INFO, "%s: stopping", name);
@@ -833,7 +859,9 @@ static void on_signal(uv_signal_t *handle, int number)
     server->restarts = false; /* The operator's signal cancels a pending restart. */
     ballast_disable_restart();
     if (!server->is_stopping) {
-        stop_gracefully(server);
+        server->is_stopping = true;
+        step_all(server, &(struct event){.type = EVENT_ANNOUNCE_STOP});
+        follow_announced_stop(server);
     }
 }
 

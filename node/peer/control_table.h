@@ -60,7 +60,10 @@ STRUCT(control_health, true,
     FIELD_NUMBERS(3, uint16_t, unreached, .max = CONFIGURATION_MEMBERS_MAX)
     /* Those of them whose datagrams it still receives. This tells the direction of a cut. */
     FIELD_NUMBERS(4, uint16_t, heard, .max = CONFIGURATION_MEMBERS_MAX)
-    FIELD_NUMBER(5, bool, has_corrupt_file))
+    FIELD_NUMBER(5, bool, has_corrupt_file)
+    FIELD_NUMBER(10, bool, is_at_max_clients)
+    FIELD_NUMBER(11, bool, stops_soon)       /* It has announced its stop. */
+    FIELD_NUMBER(12, bool, gives_up_clients) /* It has done so, and others can take its clients. */)
 
 /* A member has done its part in the move of one partition. */
 STRUCT(control_report, true,

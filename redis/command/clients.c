@@ -123,6 +123,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->output = output_new();
     clients->logins = login_new(clients);
     limits_init(clients);
+    lifecycle_init(clients);
     clients->pubsub = pubsub_new(clients);
     clients->sentinel_pubsub = pubsub_new(clients);
     clients->sentinel = sentinel_new(clients);
@@ -481,6 +482,13 @@ void clients_on_stats(struct clients *clients, struct now now)
     scripts_tick(clients->scripts, now.ns);
     stored_code_refresh(clients);
     accounts_report(clients);
+    clients->now = now;
+    login_on_stats(clients);
+}
+
+bool clients_are_at_limit(const struct clients *clients)
+{
+    return login_is_full(clients);
 }
 
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)
@@ -508,7 +516,8 @@ bool clients_accept_traffic(struct clients *clients, struct now now)
     clients->now = now;
     const struct cluster_view *view = clients_view(clients);
     /* The instances of a host share a disk, and their common port must still answer the checks. */
-    bool passes_on = view->ready && view->members[view->self].is_withdrawn;
+    bool passes_on = view->ready && (view->members[view->self].is_withdrawn ||
+                                     view->members[view->self].stops_soon);
     bool accepts = passes_on || alerts_why_no_traffic(clients) == NULL;
     arena_reset(&clients->arena);
     return accepts;

@@ -38,7 +38,7 @@ void clients_free(struct clients *clients);
 
 /* ---- Connections ---- */
 
-/* Accept a connection from `address` (host:port), or close it if max-clients has been reached. */
+/* Accept a connection from `address` (host:port), within the limits of redis/session/login.h. */
 void clients_on_open(struct clients *clients, struct now now, uint64_t client,
                      enum listener_mode listener_mode, const char *address);
 /* Process the next bytes of a connection's request stream. */
@@ -104,6 +104,8 @@ struct client_counts clients_count(const struct clients *clients);
 
 /* Do the housekeeping that needs no timer of its own. Call for each EVENT_STATS. */
 void clients_on_stats(struct clients *clients, struct now now);
+/* Return whether the node has reached max-clients, now or in the last few seconds. */
+bool clients_are_at_limit(const struct clients *clients);
 /* Append the HTTP page at `path` to `out`, and return its status: 200, 404 or 503. Not during an
  * event. */
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out);

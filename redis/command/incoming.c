@@ -62,10 +62,10 @@ static bool joins_subscription(const struct invocation *in)
     return command != NULL && command->traits.admission.subscriber;
 }
 
-static enum session_block refuse_connection(struct invocation *in)
+static enum session_block refuse_connection(struct invocation *in, const char *error)
 {
     in->clients->stats.connections_rejected++;
-    reply_error(&in->reply, LOGIN_USER_FULL_ERROR);
+    reply_error(&in->reply, error);
     (void)dispatch_reply(in);
     lifecycle_close_after_replies(in->session);
     return BLOCK_NONE;
@@ -85,9 +85,16 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
     if (close_if_http(session, argv[0])) {
         return BLOCK_NONE;
     }
+    if (!session->login.is_counted) {
+        login_on_command(session, argv, argc);
+        if (!login_admit(session)) {
+            login_note_full(in.clients);
+            return refuse_connection(&in, LOGIN_FULL_ERROR);
+        }
+    }
     if (!session->login.is_counted && is_request_of_user(&in)) {
         if (!login_user_has_slot(session, session->user)) {
-            return refuse_connection(&in);
+            return refuse_connection(&in, LOGIN_USER_FULL_ERROR);
         }
         login_count(session);
     }

@@ -275,7 +275,7 @@
      "", PATH_HANDLER, run_save, 0},
     {"shutdown", -1, {EXCLUSIVE}, "admin noscript loading stale no_multi allow_busy",
      "admin slow dangerous", 0, 0, 0, NULL, "", "1.0.0", "server",
-     "Stops this node gracefully. The save options have no effect.",
+     "Stops this node gracefully. NOW skips shutdown-delay-ms. The save options have no effect.",
      "[nosave_save<=nosave:NOSAVE|=save:SAVE>] [=now:NOW@7.0.0] [=force:FORCE@7.0.0] "
      "[=abort:ABORT@7.0.0]", PATH_HANDLER, run_shutdown, 0},
     {"slaveof", 3, {NONE}, "admin noscript stale no_async_loading", "admin slow dangerous", 0, 0, 0,

@@ -102,7 +102,9 @@ struct view_member {
     bool has_health;   /* The member is live and has sent a report, which version 2.1 does not. */
     bool disk_is_slow; /* A disk operation has just taken a good part of the request timeout. */
     bool disk_is_too_slow; /* That has lasted for some seconds, as when the disk hangs. */
-    bool is_withdrawn;     /* The member has given up its clients, because of its disk. */
+    bool is_withdrawn;     /* The member has given up its clients, because of its disk or a stop. */
+    bool stops_soon;       /* It has announced its stop, and is a full replica until then. */
+    bool is_at_max_clients;
     bool has_corrupt_file;
     uint16_t unreached_count;
     const uint16_t *unreached; /* The indexes of the members to which it has no live link. */
@@ -375,8 +377,8 @@ struct clients_io {
     void (*log)(void *context, enum log_level level, const char *text);
     /* Append a copy of `line`, which has no newline, to the trace file. */
     void (*export_trace)(void *context, struct bytes line);
-    /* Begin a graceful shutdown. */
-    void (*stop)(void *context);
+    /* Begin a graceful shutdown: after shutdown-delay-ms or, with `is_now`, at once. */
+    void (*stop)(void *context, bool is_now);
     uint64_t (*clock_ns)(void);          /* See node_set_clock. May be NULL. */
     struct step_profile *profile;        /* See node_set_profile. May be NULL. */
     void (*watch_script)(struct vm *vm); /* See node_set_script_timer. May be NULL. */

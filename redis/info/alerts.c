@@ -5,6 +5,7 @@
 #include "redis/info/format.h"
 #include "redis/info/reachability.h"
 #include "redis/session/admission.h"
+#include "redis/session/login.h"
 #include "ring/membership/change_request.h"
 #include "ring/membership/change_target.h"
 #include "ring/membership/redundancy.h"
@@ -47,6 +48,7 @@ static const struct {
     [ALERT_LINK_DOWN] = {"link_down", "link"},
     [ALERT_UDP_BLOCKED] = {"udp_blocked", "udp"},
     [ALERT_WRONG_SECRET] = {"wrong_secret", "secret"},
+    [ALERT_MAX_CLIENTS] = {"max_clients", "clients"},
 };
 
 /* The list of alerts under construction. */
@@ -628,6 +630,13 @@ static void check_member(struct collector *to, uint16_t index, bool awaited, boo
                          "lower maxmemory",
                          member->name));
     }
+    if (member->self ? login_is_full(to->clients) : member->is_at_max_clients) {
+        add(to, ALERT_MAX_CLIENTS,
+            arena_printf(to->arena,
+                         "%s has reached max-clients, and refuses new connections: look for an "
+                         "application that leaks them, or raise max-clients",
+                         member->name));
+    }
     if (member->clock_skewed) {
         bool ahead = member->wall_ahead_ms > 0;
         char age[FORMAT_DURATION_SIZE];
@@ -729,6 +738,9 @@ const char *alerts_why_not_ready(struct clients *clients)
     if (!view->ready) {
         return view->waiting != NULL ? view->waiting : "starting";
     }
+    if (view->members[view->self].stops_soon) {
+        return "it is about to stop";
+    }
     if (view->members[view->self].is_withdrawn) {
         return "its disk hangs or is too slow";
     }
@@ -751,7 +763,8 @@ const char *alerts_why_no_traffic(struct clients *clients)
 {
     const struct cluster_view *view = clients_view(clients);
 
-    if (!view->ready || !view->has_caught_up || view->members[view->self].is_withdrawn) {
+    if (!view->ready || !view->has_caught_up || view->members[view->self].is_withdrawn ||
+        view->members[view->self].stops_soon) {
         return alerts_why_not_ready(clients);
     }
     return view->unserved > 0 && view->unserved == strlen(view->map) ? "no partition has a quorum"

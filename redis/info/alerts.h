@@ -37,6 +37,7 @@ enum alert_kind {
     ALERT_LINK_DOWN,
     ALERT_UDP_BLOCKED,
     ALERT_WRONG_SECRET,
+    ALERT_MAX_CLIENTS,
     ALERT_KINDS_COUNT,
 };
 
@@ -58,12 +59,12 @@ const struct view_member *alerts_find_differing_member(struct clients *clients, 
 const char *alerts_kind_name(enum alert_kind kind);
 /* Return the word that starts the alert's line in the text of RF.STATUS. */
 const char *alerts_kind_label(enum alert_kind kind);
-/* Return NULL if this node is ready: it serves, has not withdrawn, and each of its partitions has a
- * quorum, has caught up with the other replicas and counts in quorums. Otherwise return the reason,
- * which lives in the arena of `clients`. */
+/* Return NULL if this node is ready: it serves, has neither withdrawn nor announced a stop, and
+ * each of its partitions has a quorum, has caught up with the other replicas and counts in quorums.
+ * Otherwise return the reason, which lives in the arena of `clients`. */
 const char *alerts_why_not_ready(struct clients *clients);
-/* Return NULL if clients should be sent to this node: it serves, has not withdrawn, has caught up
- * once since its start, and reaches a quorum of some partition. The failure of other members does
- * not change that, or a load balancer would drop all survivors. Otherwise return the reason, as
- * above. */
+/* Return NULL if clients should be sent to this node: it serves, has neither withdrawn nor
+ * announced a stop, has caught up once since its start, and reaches a quorum of some partition. The
+ * failure of other members does not change that, or a load balancer would drop all survivors.
+ * Otherwise return the reason, as above. */
 const char *alerts_why_no_traffic(struct clients *clients);

@@ -238,6 +238,9 @@ static const char *disk_problem(const struct view_member *member)
 static const char *why_replica_may_fail(struct clients *clients, const struct cluster_view *view,
                                         const struct view_member *replica, const bool *remains)
 {
+    if (replica->stops_soon || replica->stopping) {
+        return arena_printf(&clients->arena, "%s is about to stop", replica->name);
+    }
     /* A member is live from its handshake, and its first report follows. */
     if (!replica->has_health && replica->feature_level >= FEATURE_LEVEL_2_2) {
         return arena_printf(&clients->arena,

@@ -259,6 +259,8 @@ static const char *verdict_of(struct clients *clients, const struct figures *fig
         state = "needs attention";
     } else if (view->moving + view->copies_left > 0) {
         state = "rebalancing";
+    } else if (view->members[view->self].stops_soon) {
+        state = "stopping";
     } else if (not_ready != NULL) {
         state = "catching up";
     }

@@ -139,6 +139,7 @@ struct clients {
     struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
     struct timer idle_check;      /* limits.c */
     struct timer receive_timeout; /* pipeline.c */
+    struct timer slot_timeout;    /* lifecycle.c */
     struct maxmemory {            /* maxmemory.c */
         struct timer retry;
         uint64_t running_bytes[QUORUM_DATABASES];

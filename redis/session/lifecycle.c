@@ -12,23 +12,43 @@
 
 static const struct cutoff NO_CUTOFF = {.at_ns = UINT64_MAX, .wants_replies = true};
 
+static void refuse(struct session *session)
+{
+    if (!login_has_slot(session)) {
+        login_note_full(session->clients);
+    }
+    session->clients->stats.connections_rejected++;
+    output_push(session, BYTES_LITERAL("-" LOGIN_FULL_ERROR "\r\n"));
+    lifecycle_close(session);
+}
+
+/* End the waits for a slot in which the client has sent no command. */
+static void on_slot_timeout(void *context, struct timer *timer)
+{
+    struct clients *clients = context;
+    struct session *session;
+
+    while ((session = login_first_waiting(clients)) != NULL &&
+           session->login.wait_until_ns <= clients->now.ns) {
+        if (!login_admit(session)) {
+            refuse(session);
+        }
+    }
+    timer_set(clients->timers, timer, session != NULL ? session->login.wait_until_ns : UINT64_MAX);
+}
+
+void lifecycle_init(struct clients *clients)
+{
+    clients->slot_timeout = (struct timer){.fire = on_slot_timeout, .context = clients};
+}
+
 void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                     const char *address)
 {
-    const struct bytes full = BYTES_LITERAL("-" LOGIN_FULL_ERROR "\r\n");
-
     ASSERT(sessions_find(clients, id) == NULL);
-    if (!login_has_slot(clients, address)) {
-        clients->stats.connections_rejected++;
-        clients->io.send(clients->io.context, id, full);
-        clients->io.close(clients->io.context, id);
-        return;
-    }
-    struct session *displaced = login_displaced(clients, address);
+    struct session *displaced = login_displaced(clients);
     if (displaced != NULL) {
-        clients->stats.connections_rejected++;
-        output_push(displaced, full);
-        lifecycle_close(displaced);
+        refuse(displaced);
     }
     struct session *session = session_new(clients, id, listener_mode, address);
     session->cutoff = NO_CUTOFF;
@@ -39,6 +59,9 @@ void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode lis
     clients->hooks.on_open(session);
     clients->stats.connections++;
     clients->stats.clients_peak = MAX(clients->stats.clients_peak, sessions_count(clients));
+    if (!login_admit(session)) {
+        timer_set_by(clients->timers, &clients->slot_timeout, session->login.wait_until_ns);
+    }
 }
 
 void lifecycle_open_nested(struct session *session, struct clients *clients,

@@ -11,8 +11,10 @@
 
 struct session_nested;
 
+/* Prepare clients->slot_timeout. */
+void lifecycle_init(struct clients *clients);
 /* Create the session of a new connection from `address` (host:port). If max-clients has been
- * reached, send an error and close the connection instead. May close an unauthenticated session. */
+ * reached, the session waits for a slot (login.h). May close an unauthenticated or waiting one. */
 void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                     const char *address);
 /* Initialize a zeroed session for the nested calls of a transaction. The session is in no table,

@@ -8,16 +8,18 @@
 #include <string.h>
 
 enum {
-    EXTRA_SLOTS = 32,   /* For unauthenticated connections. */
+    EXTRA_SLOTS = 32,   /* For unauthenticated and waiting connections. */
     FAILURES_FREE = 10, /* Wrong passwords in a bucket before attempts are delayed. */
     FAILURES_MAX = 60,  /* The capacity of a bucket. */
     DOUBLINGS_MAX = 3,
     SOURCES_COUNT = 1024,
 };
 
-static const uint64_t FAILURE_NS = NS_PER_SECOND; /* The time in which one failure leaks away. */
-static const uint64_t DELAY_NS = 100000000;       /* Doubles with each failure of the connection. */
-static const uint64_t SPACING_NS = 10000000;      /* Between delayed attempts from one address. */
+static const uint64_t WAIT_NS = 500 * NS_PER_MS;   /* For the first command on a full node. */
+static const uint64_t FULL_NS = 5 * NS_PER_SECOND; /* The alert outlasts its cause by this time. */
+static const uint64_t FAILURE_NS = NS_PER_SECOND;  /* The time in which one failure leaks away. */
+static const uint64_t DELAY_NS = 100000000;  /* Doubles with each failure of the connection. */
+static const uint64_t SPACING_NS = 10000000; /* Between delayed attempts from one address. */
 
 /* The leaky bucket of all source addresses with the same hash. */
 struct login_source {
@@ -26,8 +28,10 @@ struct login_source {
 };
 
 struct logins {
-    struct list unauthenticated, delayed; /* Oldest first. */
-    uint32_t unauthenticated_count;
+    /* Oldest first. A waiting session is in neither of the other lists. */
+    struct list unauthenticated, delayed, waiting;
+    uint32_t unauthenticated_count, waiting_count, operators_count;
+    uint64_t full_until_ns;
     struct timer timer;
     struct login_source sources[SOURCES_COUNT];
 };
@@ -40,6 +44,7 @@ struct logins *login_new(struct clients *clients)
 
     list_init(&logins->unauthenticated);
     list_init(&logins->delayed);
+    list_init(&logins->waiting);
     logins->timer = (struct timer){.fire = on_timer, .context = clients};
     return logins;
 }
@@ -49,11 +54,36 @@ void login_free(struct clients *clients)
     mem_free(clients->logins);
 }
 
+static void mark_operator(struct session *session)
+{
+    session->clients->logins->operators_count += !session->login.is_operator;
+    session->login.is_operator = true;
+}
+
 void login_attach(struct session *session)
 {
+    struct logins *logins = session->clients->logins;
+
     list_init(&session->login.unauthenticated_link);
     list_init(&session->login.delayed_link);
+    list_push_back(&logins->waiting, &session->login.waiting_link);
+    logins->waiting_count++;
+    session->login.wait_until_ns = session->clients->now.ns + WAIT_NS;
+    if (login_is_subcommand(session->address)) {
+        mark_operator(session);
+    }
     login_reset(session);
+}
+
+static bool is_waiting(const struct session *session)
+{
+    return !list_empty(&session->login.waiting_link);
+}
+
+static void end_wait(struct session *session)
+{
+    session->clients->logins->waiting_count -= is_waiting(session);
+    list_remove(&session->login.waiting_link);
 }
 
 static void uncount(struct session *session)
@@ -64,14 +94,22 @@ static void uncount(struct session *session)
     }
 }
 
-void login_detach(struct session *session)
+static void unlist_unauthenticated(struct session *session)
 {
     struct session_login *login = &session->login;
 
-    uncount(session);
     session->clients->logins->unauthenticated_count -= !list_empty(&login->unauthenticated_link);
     list_remove(&login->unauthenticated_link);
     list_remove(&login->delayed_link);
+}
+
+void login_detach(struct session *session)
+{
+    uncount(session);
+    unlist_unauthenticated(session);
+    end_wait(session);
+    session->clients->logins->operators_count -= session->login.is_operator;
+    session->login.is_operator = false;
 }
 
 /* ---- Authentication state ---- */
@@ -87,8 +125,9 @@ void login_set(struct session *session, struct acl_user *user, bool authenticate
 
     uncount(session);
     if (authenticated) {
-        login_detach(session);
-    } else if (list_empty(&session->login.unauthenticated_link) && !session->closed) {
+        unlist_unauthenticated(session);
+    } else if (list_empty(&session->login.unauthenticated_link) && !is_waiting(session) &&
+               !session->closed) {
         list_push_back(&logins->unauthenticated, &session->login.unauthenticated_link);
         logins->unauthenticated_count++;
     }
@@ -118,17 +157,79 @@ struct bytes login_host_of(struct bytes address)
     return colon == NULL ? address : (struct bytes){address.data, (size_t)(colon - address.data)};
 }
 
-static uint32_t slots_for(const struct clients *clients, const char *address)
+void login_on_command(struct session *session, const struct bytes *argv, uint32_t argc)
 {
-    return clients->options->max_clients + (login_is_subcommand(address) ? LOGIN_CLI_SLOTS : 0);
+    if (argc >= 4 && bytes_equal_nocase(argv[0], "hello") &&
+        bytes_equal_nocase(argv[argc - 2], "setname") &&
+        bytes_equal(argv[argc - 1], BYTES_LITERAL(LOGIN_OPERATOR_NAME))) {
+        mark_operator(session);
+    }
 }
 
-bool login_has_slot(const struct clients *clients, const char *address)
+/* Return the number of sessions that are unauthenticated while a password is needed. */
+static uint32_t count_unauthenticated(const struct clients *clients)
 {
-    uint32_t uncounted = acl_is_open(clients->acl) ? 0 : clients->logins->unauthenticated_count;
+    return acl_is_open(clients->acl) ? 0 : clients->logins->unauthenticated_count;
+}
+
+/* Return the number of sessions that count against max-clients. */
+static uint32_t count_taken(const struct clients *clients)
+{
+    uint32_t uncounted = count_unauthenticated(clients) + clients->logins->waiting_count;
 
     ASSERT(uncounted <= sessions_count(clients));
-    return sessions_count(clients) - uncounted < slots_for(clients, address);
+    return sessions_count(clients) - uncounted;
+}
+
+bool login_has_slot(const struct session *session)
+{
+    const struct clients *clients = session->clients;
+    uint32_t taken = count_taken(clients), limit = clients->options->max_clients;
+
+    if (!session->login.is_operator) {
+        return taken < limit;
+    }
+    /* The limit may have been lowered below the number of clients. */
+    return taken < limit + LOGIN_CLI_SLOTS || clients->logins->operators_count <= LOGIN_CLI_SLOTS;
+}
+
+bool login_admit(struct session *session)
+{
+    if (is_waiting(session) && login_has_slot(session)) {
+        end_wait(session);
+        login_reset(session);
+    }
+    return !is_waiting(session);
+}
+
+struct session *login_first_waiting(const struct clients *clients)
+{
+    const struct list *waiting = &clients->logins->waiting;
+
+    return list_empty(waiting) ? NULL
+                               : CONTAINER_OF(waiting->next, struct session, login.waiting_link);
+}
+
+static bool are_all_slots_taken(const struct clients *clients)
+{
+    return count_taken(clients) >= clients->options->max_clients + clients->logins->operators_count;
+}
+
+bool login_is_full(const struct clients *clients)
+{
+    return are_all_slots_taken(clients) || clients->now.ns < clients->logins->full_until_ns;
+}
+
+void login_note_full(struct clients *clients)
+{
+    clients->logins->full_until_ns = clients->now.ns + FULL_NS;
+}
+
+void login_on_stats(struct clients *clients)
+{
+    if (are_all_slots_taken(clients)) {
+        login_note_full(clients);
+    }
 }
 
 bool login_user_has_slot(struct session *session, const struct acl_user *user)
@@ -148,14 +249,17 @@ void login_count(struct session *session)
     session->account->connections_count++;
 }
 
-struct session *login_displaced(const struct clients *clients, const char *address)
+struct session *login_displaced(const struct clients *clients)
 {
     const struct logins *logins = clients->logins;
+    uint32_t limit = MAX(clients->options->max_clients, count_taken(clients));
 
-    if (sessions_count(clients) < slots_for(clients, address) + EXTRA_SLOTS) {
+    if (sessions_count(clients) < limit + EXTRA_SLOTS) {
         return NULL;
     }
-    ASSERT(logins->unauthenticated_count > 0);
+    if (count_unauthenticated(clients) == 0) {
+        return login_first_waiting(clients);
+    }
     return CONTAINER_OF(logins->unauthenticated.next, struct session, login.unauthenticated_link);
 }
 

@@ -3,6 +3,11 @@
  * Only authenticated connections count against max-clients. Unauthenticated connections use the
  * free slots and 32 extra ones; beyond that, a new connection displaces the oldest of them.
  *
+ * A full node must still admit its operator, whose address and password can be those of any other
+ * client. A connection for which there is no slot therefore *waits* in one of the extra slots. It
+ * is admitted if its first command is a HELLO that ends with SETNAME LOGIN_OPERATOR_NAME. It is
+ * refused if it sends anything else, or nothing for half a second.
+ *
  * A connection counts toward its user's max-connections from its AUTH, or else from its first other
  * command. A connection that is about to authenticate is thus never taken for one of "default".
  *
@@ -17,9 +22,11 @@
 #define LOGIN_FULL_ERROR "ERR max number of clients reached"
 #define LOGIN_USER_FULL_ERROR LOGIN_FULL_ERROR " for this user (max-connections)"
 
-/* The subcommands of `ringfort` connect from this loopback address. They get LOGIN_CLI_SLOTS slots
- * beyond max-clients, so that an operator can still reach a full node. */
+/* The subcommands of `ringfort` connect to a loopback address from LOGIN_CLI_ADDRESS. A connection
+ * from there or with the name LOGIN_OPERATOR_NAME is an operator's, and may use LOGIN_CLI_SLOTS
+ * slots beyond max-clients. Any client can choose that name, so it grants nothing else. */
 #define LOGIN_CLI_ADDRESS "127.255.82.70"
+#define LOGIN_OPERATOR_NAME "ringfort-admin"
 enum { LOGIN_CLI_SLOTS = 8 };
 
 struct acl_user;
@@ -33,17 +40,19 @@ struct session_login {
     unsigned failures;           /* Wrong passwords, up to the number that lengthens the delay. */
     uint64_t retry_ns;           /* The earliest time for the delayed attempt. */
     struct login_source *source; /* The bucket of its address; NULL before the first attempt. */
-    struct list unauthenticated_link, delayed_link;
+    bool is_operator;
+    uint64_t wait_until_ns; /* When the session stops waiting for a slot. */
+    struct list unauthenticated_link, delayed_link, waiting_link;
 };
 
 /* Return a new clients->logins. */
 struct logins *login_new(struct clients *clients);
 /* Free clients->logins. */
 void login_free(struct clients *clients);
-/* Initialize session->login, and assign the user as login_reset does. */
+/* Initialize session->login, and assign the user as login_reset does. The session waits for a slot
+ * until login_admit succeeds. */
 void login_attach(struct session *session);
-/* Remove the session from the lists of unauthenticated and delayed sessions, and stop counting it.
- */
+/* Remove the session from all lists of this module, and stop counting it. */
 void login_detach(struct session *session);
 
 /* Return true if the session has authenticated, or if the default user needs no password. */
@@ -57,15 +66,28 @@ void login_reset(struct session *session);
 bool login_is_subcommand(const char *address);
 /* Return `address` (host:port) without its port. */
 struct bytes login_host_of(struct bytes address);
-/* Return true if max-clients allows another authenticated connection from `address` (host:port). */
-bool login_has_slot(const struct clients *clients, const char *address);
+/* Note a command of a session that is not counted yet, which may show that it is an operator's. */
+void login_on_command(struct session *session, const struct bytes *argv, uint32_t argc);
+/* Return true if max-clients has room for this session, which is waiting or unauthenticated. */
+bool login_has_slot(const struct session *session);
+/* Return true if the session does not wait for a slot, or has just got one. */
+bool login_admit(struct session *session);
+/* Return the session that has waited longest for a slot, or NULL. */
+struct session *login_first_waiting(const struct clients *clients);
+/* Return true if clients other than operators take all slots, or login_note_full was called in the
+ * last five seconds. */
+bool login_is_full(const struct clients *clients);
+/* Note that a client has been refused because of max-clients. */
+void login_note_full(struct clients *clients);
+/* Keep login_is_full true for a while if all slots are taken now. Call once a second. */
+void login_on_stats(struct clients *clients);
 /* Return true if max-connections of `user` allows this session to be one of its connections. */
 bool login_user_has_slot(struct session *session, const struct acl_user *user);
 /* Count the session as a connection of its user, until it is closed or login_set is called. */
 void login_count(struct session *session);
-/* Return the unauthenticated session that must be closed before a connection from `address` is
- * accepted, or NULL if none has to be. Requires login_has_slot. */
-struct session *login_displaced(const struct clients *clients, const char *address);
+/* Return the unauthenticated or waiting session that must be closed before another connection is
+ * accepted, or NULL if none has to be. */
+struct session *login_displaced(const struct clients *clients);
 /* Return the unauthenticated sessions, oldest first, linked by login.unauthenticated_link. */
 const struct list *login_unauthenticated(const struct clients *clients);
 

@@ -9,6 +9,7 @@
 static const char *const EVENT_NAMES[] = {
     [EVENT_START] = "start",
     [EVENT_STOP] = "stop",
+    [EVENT_ANNOUNCE_STOP] = "announce stop",
     [EVENT_BATCH_END] = "turn",
     [EVENT_TIMER] = "timer",
     [EVENT_CLIENT_OPEN] = "client open",

@@ -101,8 +101,10 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
         reply_error(&in->reply, "WRONGPASS invalid username-password pair or user is disabled.");
         return false;
     }
-    bool is_full =
-        !login_is_authenticated(session) && !login_has_slot(in->clients, session->address);
+    bool is_full = !login_is_authenticated(session) && !login_has_slot(session);
+    if (is_full) {
+        login_note_full(in->clients);
+    }
     if (is_full || !login_user_has_slot(session, user)) {
         in->clients->stats.connections_rejected++;
         reply_error(&in->reply, is_full ? LOGIN_FULL_ERROR : LOGIN_USER_FULL_ERROR);
@@ -279,7 +281,7 @@ enum run run_rf_bulkload(struct invocation *in)
 enum run run_shutdown(struct invocation *in)
 {
     static const char *const WORDS[] = {"NOSAVE", "SAVE", "NOW", "FORCE", "ABORT"};
-    enum { NOSAVE = 1, SAVE = 2, ABORT = 16 };
+    enum { NOSAVE = 1, SAVE = 2, NOW = 4, ABORT = 16 };
     unsigned given = 0;
 
     for (uint32_t i = 1; i < in->argc; i++) {
@@ -300,6 +302,6 @@ enum run run_shutdown(struct invocation *in)
         return RUN_REPLIED;
     }
     lifecycle_close_after_replies(in->session); /* Redis sends no reply either. */
-    in->clients->io.stop(in->clients->io.context);
+    in->clients->io.stop(in->clients->io.context, (given & NOW) != 0);
     return RUN_REPLIED;
 }

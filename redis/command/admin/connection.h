@@ -36,5 +36,5 @@ enum run run_rf_fallbacks(struct invocation *in);
  * cluster with the same options can hold, so that all such data can be written again. */
 enum run run_rf_bulkload(struct invocation *in);
 /* SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]: stop the node gracefully, without a reply. ABORT is
- * always an error, and the other options have no effect. */
+ * always an error, NOW skips shutdown-delay-ms, and the other options have no effect. */
 enum run run_shutdown(struct invocation *in);

@@ -596,8 +596,9 @@ static inline void fake_io_log(void *context, enum log_level level, const char *
     }
 }
 
-static inline void fake_io_stop(void *context)
+static inline void fake_io_stop(void *context, bool is_now)
 {
+    (void)is_now;
     ((struct fake *)context)->stopped = true;
 }
 

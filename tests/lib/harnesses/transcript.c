@@ -306,7 +306,7 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
 {
     struct world_node *it = &world->nodes[node];
     struct host *host = &world->cluster.hosts[node];
-    struct event stop = {.type = EVENT_STOP};
+    struct event stop = {.type = EVENT_ANNOUNCE_STOP};
     bool up = host->core != NULL;
 
     if (line_is(line, "start", 2) && !up) {

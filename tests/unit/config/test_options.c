@@ -73,6 +73,7 @@ static const struct limits {
     {"siblings-max", "32", 1, 1024},
     {"hedge-ms", "50", 1, 60000},
     {"peer-alive-ms", "1000", 10, 60000},
+    {"shutdown-delay-ms", "0", 0, 60000},
     {"gossip-probe-ms", "500", 0, 60000},
     {"gossip-timeout-min-ms", "0", 0, 30000},
     {"gossip-indirect-probes", "0", 0, 8},

@@ -180,7 +180,7 @@ TEST(a_connection_beyond_max_clients_gets_an_error)
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_CLUSTER);
     fake_open(fake, 3, LISTENER_STANDALONE);
-    ck_assert_str_eq(fake_read(fake, 3), "-ERR max number of clients reached\r\n");
+    ck_assert_str_eq(fake_ask(fake, 3, "PING"), "-ERR max number of clients reached\r\n");
     ck_assert(fake->of[3].closed);
     clients_on_closed(fake->clients, fake->now, 2);
     fake_open(fake, 4, LISTENER_STANDALONE);
@@ -202,9 +202,9 @@ TEST(the_cli_has_slots_beyond_max_clients)
         ck_assert_str_eq(fake_ask(fake, 2 + i, "PING"), "+PONG\r\n");
     }
     clients_on_open(fake->clients, fake->now, 2 + LOGIN_CLI_SLOTS, LISTENER_STANDALONE, OWN[0]);
-    ck_assert_str_eq(fake_read(fake, 2 + LOGIN_CLI_SLOTS), FULL);
+    ck_assert_str_eq(fake_ask(fake, 2 + LOGIN_CLI_SLOTS, "PING"), FULL);
     fake_open(fake, 3 + LOGIN_CLI_SLOTS, LISTENER_STANDALONE);
-    ck_assert_str_eq(fake_read(fake, 3 + LOGIN_CLI_SLOTS), FULL);
+    ck_assert_str_eq(fake_ask(fake, 3 + LOGIN_CLI_SLOTS, "PING"), FULL);
     fake_free(fake);
 }
 END_TEST

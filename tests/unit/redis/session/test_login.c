@@ -1,5 +1,6 @@
 /* tests/unit/redis/session/test_login.c - unauthenticated clients, password guessing, and commands
  * that must not claim or show too much. */
+#include "redis/session/login.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 enum { IDS = 128 };
@@ -47,8 +48,82 @@ TEST(unauthenticated_clients_displace_only_each_other)
     expect_of(fake, 90, "AUTH secret", "+OK\r\n");
     expect_of(fake, 91, "AUTH secret", "-ERR max number of clients reached\r\n");
     fake_open(fake, 100, LISTENER_STANDALONE);
+    expect_of(fake, 100, "AUTH secret", "-ERR max number of clients reached\r\n");
     ck_assert(fake->of[91].closed && fake->of[100].closed);
     ck_assert_uint_eq(fake->logged, 0);
+    fake_free(fake);
+}
+
+static const char FULL[] = "-ERR max number of clients reached\r\n";
+
+/* Open a connection and send `command`. Return true unless the reply is an error. */
+static bool logs_in(struct fake *fake, uint64_t id, const char *command)
+{
+    fake_open(fake, id, LISTENER_STANDALONE);
+    return fake_ask(fake, id, command)[0] != '-';
+}
+
+TEST(operators_have_eight_slots_beyond_the_limit_even_if_it_is_lowered)
+{
+    static const char HELLO[] = "HELLO 2 AUTH default secret SETNAME " LOGIN_OPERATOR_NAME;
+    struct fake *fake = given(20);
+
+    for (uint64_t id = 1; id <= 20; id++) {
+        ck_assert(logs_in(fake, id, "AUTH secret"));
+    }
+    fake->options.max_clients = 2;
+    ck_assert(!logs_in(fake, 21, "HELLO 2 AUTH default secret SETNAME shop"));
+    ck_assert(!logs_in(fake, 22, "HELLO 2 AUTH default wrong SETNAME " LOGIN_OPERATOR_NAME));
+    clients_on_closed(fake->clients, fake->now, 22);
+    for (uint64_t id = 30; id < 30 + LOGIN_CLI_SLOTS; id++) {
+        ck_assert(logs_in(fake, id, HELLO));
+    }
+    ck_assert(!logs_in(fake, 40, HELLO));
+    clients_on_closed(fake->clients, fake->now, 30);
+    ck_assert(logs_in(fake, 41, HELLO));
+    fake_free(fake);
+}
+
+TEST(a_silent_client_waits_half_a_second_for_a_slot)
+{
+    struct fake *fake = given(1);
+
+    ck_assert(logs_in(fake, 1, "AUTH secret"));
+    for (uint64_t id = 2; id < 2 + 33; id++) {
+        fake_open(fake, id, LISTENER_STANDALONE);
+    }
+    ck_assert_str_eq(fake_read(fake, 2), FULL); /* Only 32 may wait. */
+    pass_ms(fake, 499);
+    ck_assert(!fake->of[3].closed);
+    pass_ms(fake, 1);
+    ck_assert_str_eq(fake_read(fake, 3), FULL);
+    ck_assert(fake->of[3].closed && fake->of[34].closed);
+
+    fake_open(fake, 40, LISTENER_STANDALONE);
+    clients_on_closed(fake->clients, fake->now, 1);
+    pass_ms(fake, 500);
+    expect_of(fake, 40, "AUTH secret", "+OK\r\n");
+    fake_free(fake);
+}
+
+TEST(a_node_is_full_until_five_seconds_after_a_refusal)
+{
+    struct fake *fake = given(2);
+
+    ck_assert(logs_in(fake, 1, "AUTH secret"));
+    ck_assert(logs_in(fake, 2, "HELLO 2 AUTH default secret SETNAME " LOGIN_OPERATOR_NAME));
+    ck_assert(!login_is_full(fake->clients));
+    clients_on_closed(fake->clients, fake->now, 2);
+    ck_assert(logs_in(fake, 3, "AUTH secret"));
+    ck_assert(login_is_full(fake->clients));
+    ck_assert(!logs_in(fake, 4, "AUTH secret"));
+    clients_on_closed(fake->clients, fake->now, 3);
+    pass_ms(fake, 4999);
+    (void)fake_ask(fake, 1, "PING");
+    ck_assert(login_is_full(fake->clients));
+    pass_ms(fake, 1);
+    (void)fake_ask(fake, 1, "PING");
+    ck_assert(!login_is_full(fake->clients));
     fake_free(fake);
 }
 
@@ -147,6 +222,9 @@ TEST(the_slow_log_shows_no_password)
 }
 
 UNIT_MAIN(unauthenticated_clients_displace_only_each_other,
+          operators_have_eight_slots_beyond_the_limit_even_if_it_is_lowered,
+          a_silent_client_waits_half_a_second_for_a_slot,
+          a_node_is_full_until_five_seconds_after_a_refusal,
           unauthenticated_clients_lose_their_buffers_first_and_log_nothing,
           pipelined_guesses_are_slowed_and_other_clients_are_served,
           guesses_over_many_connections_share_one_rate, save_and_reload_commands_report_no_success,
