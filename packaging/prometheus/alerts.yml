@@ -115,6 +115,15 @@ groups:
           summary: "{{ $labels.instance }} is overloaded, and sheds requests."
           runbook: docs/operating/monitor.md#ringfortoverloaded
 
+      - alert: RingfortTooManyClients
+        expr: max by (job) (ringfort_alert{kind="max_clients"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A node has reached max-clients, and refuses new connections."
+          runbook: docs/operating/monitor.md#ringforttoomanyclients
+
       - alert: RingfortRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, class, le) (rate(ringfort_request_duration_seconds_bucket{class!="other"}[5m])))

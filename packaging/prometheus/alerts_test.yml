@@ -190,6 +190,21 @@ tests:
               summary: "n1 is overloaded, and sheds requests."
               runbook: docs/operating/monitor.md#ringfortoverloaded
 
+  - name: RingfortTooManyClients
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="max_clients"}'
+        values: 0x9 1 0x9 1x20
+    alert_rule_test:
+      - {alertname: RingfortTooManyClients, eval_time: 10m, exp_alerts: []}
+      - alertname: RingfortTooManyClients
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort}
+            exp_annotations:
+              summary: "A node has reached max-clients, and refuses new connections."
+              runbook: docs/operating/monitor.md#ringforttoomanyclients
+
   - name: RingfortRequestsSlow
     interval: 1m
     input_series:

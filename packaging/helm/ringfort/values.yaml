@@ -70,6 +70,8 @@ ipv6: false
 
 # How long a pod that is told to stop waits until every partition can spare it.
 restartWaitSeconds: 300
+# How long it then keeps serving, while it is not ready and gives up its clients.
+shutdownDelaySeconds: 10
 
 scaleDown:
   # An upgrade removes members only if this is the number that remains: replicas times instances. Give it with --set.

@@ -23,7 +23,8 @@
 {{- end }}
 {{- $own := list "node-name" "data-dir" "instances" "initial-members" "join" "replace" "rejoin-id" "secret-file" "requirepass"
     "requirepass-file" "client-listen" "cluster-listen" "peer-listen" "http-listen" "advertise-client" "advertise-cluster"
-    "advertise-peer" "tls-cert-file" "tls-key-file" "tls-ca-cert-file" "tls-auth-clients" "tls-http" "weight" "rack" }}
+    "advertise-peer" "tls-cert-file" "tls-key-file" "tls-ca-cert-file" "tls-auth-clients" "tls-http" "weight" "rack"
+    "shutdown-delay-ms" }}
 {{- range $key, $_ := .Values.config }}
   {{- if has $key $own }}
     {{- fail (printf "config.%s cannot be set, because the chart determines this option: see values.yaml" $key) }}

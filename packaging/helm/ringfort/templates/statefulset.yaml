@@ -26,7 +26,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      terminationGracePeriodSeconds: {{ add .Values.restartWaitSeconds 30 }}
+      terminationGracePeriodSeconds: {{ add .Values.restartWaitSeconds .Values.shutdownDelaySeconds 30 }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
       {{- if eq .Values.antiAffinity "required" }}
       affinity:
@@ -83,6 +83,9 @@ spec:
             - {name: RINGFORT_ADVERTISE_CLUSTER, value: "$(RINGFORT_NODE_NAME).{{ $domain }}:7379"}
             - {name: RINGFORT_ADVERTISE_PEER, value: "$(RINGFORT_NODE_NAME).{{ $domain }}:8379"}
             - {name: RINGFORT_ALLOW_OPEN, value: http}
+            {{- with .Values.shutdownDelaySeconds }}
+            - {name: RINGFORT_SHUTDOWN_DELAY_MS, value: "{{ mul . 1000 }}"}
+            {{- end }}
             - {name: RINGFORT_SECRET_FILE, value: /etc/ringfort/secrets/secret}
             - {name: RINGFORT_REQUIREPASS_FILE, value: /etc/ringfort/secrets/password}
             {{- if include "ringfort.hasBackupUser" . }}
@@ -115,7 +118,7 @@ spec:
             httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
             timeoutSeconds: 5
             failureThreshold: 6
-            terminationGracePeriodSeconds: 30 # A node that hangs must not wait for preStop.
+            terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 30 }} # A node that hangs must not wait for preStop.
           # A new pod passes once it has caught up, which paces an update. It then stays in the Service when other pods fail.
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
