@@ -256,7 +256,7 @@ static int on_exit_of(struct service *service, unsigned index, uint64_t now_ms)
     }
     /* Members that serve continue if the configuration file is spoiled while they run. */
     if (status == 2 && !service->has_served) {
-        log_line(&service->log, LOG_ERROR, "the options of %s are invalid, so the host stops",
+        log_line(&service->log, LOG_ERROR, "%s has refused to start, so the host stops",
                  member->name);
         return 2;
     }

@@ -8,7 +8,7 @@
  *     it has left, or was removed    continues without it, and exits with 0 after the last one
  *     the same, but it may rejoin    starts it again (node/io/departure.h)
  *     SHUTDOWN                       stops the others and exits with 0
- *     bad options at the start       stops the others and exits with 2
+ *     it refuses to start            stops the others and exits with 2
  *     anything else                  starts it again after a delay that doubles up to 30 s; exits
  *                                    with 1 if the first member keeps failing and no other runs */
 #pragma once

@@ -184,6 +184,7 @@ static void derive_membership(struct options *options, const char *name, unsigne
     }
     shift(options->join, sizeof(options->join), 1);
     options->replace[0] = '\0';
+    options->membership_file[0] = '\0'; /* Only the first member can create a cluster. */
     for (unsigned i = 0; i < options->members_count; i++) {
         struct options_member *member = &options->members[i];
         if (strcmp(member->name, options->node_name) == 0) {

@@ -74,6 +74,10 @@ OPTION("rejoin-id", char[64], rejoin_id, FORM(RACK), "", SET_AT_RESTART,
     "value differs from the one that it had as a member. In Kubernetes, use the UID of the pod.")
 OPTION("replace", char[64], replace, FORM(RACK), "", SET_AT_RESTART,
     "With join: name of the member that this node replaces.")
+OPTION("membership-file", char[OPTIONS_TEXT_MAX], membership_file, FORM(TEXT), "", SET_AT_RESTART,
+    "File on another volume than data-dir, which the node creates once it serves. While the file "
+    "exists, a node with an empty data-dir does not create a new cluster. The systemd unit sets "
+    "this option.")
 OPTION("cluster-name", char[64], cluster_name, FORM(NAME), "ringfort", SET_AT_RESTART,
     "Name of the cluster, which the flag --cluster of the subcommands checks.")
 OPTION("node-name", char[64], node_name, FORM(NAME), "", SET_AT_RESTART,

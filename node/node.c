@@ -423,6 +423,16 @@ bool node_is_draining(const struct node *node)
     return node->env.state == NODE_STOPPING;
 }
 
+bool node_is_serving(const struct node *node)
+{
+    return node->env.state == NODE_SERVING;
+}
+
+bool node_has_refused_founding(const struct node *node)
+{
+    return bootstrap_has_refused(&node->bootstrap);
+}
+
 bool node_has_left(const struct node *node)
 {
     return removed_has_left(&node->removed);

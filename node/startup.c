@@ -510,6 +510,7 @@ void startup_begin(struct node *node, const struct event_start *event)
     feature_levels_start(&node->levels, event->feature_level);
     identity_start(&node->identity);
     durability_start(&node->durability, event);
+    bootstrap_start(&node->bootstrap, event);
     if (event->configuration.size > 0) {
         load_configuration(node, event->configuration);
         topology_mark_unstored(&node->topology);

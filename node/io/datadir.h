@@ -85,6 +85,11 @@ bool datadir_keep_configuration(struct datadir *datadir);
 void datadir_note_port_taken(const struct datadir *datadir, const char *address);
 /* Return true if `address` is the last one that was passed to datadir_note_port_taken. */
 bool datadir_port_was_taken(const struct datadir *datadir, const char *address);
+/* Return whether the option membership-file is set, and its file exists. */
+bool datadir_has_membership_file(const struct options *options);
+/* Create that file and its directory, unless it exists or the option is unset. A failure is logged.
+ */
+void datadir_create_membership_file(const struct datadir *datadir);
 /* Move the closed store aside, so that the next start finds none; `why` goes to the log. A
  * `proof` other than 0 is stored with it. Return false after logging an error. */
 bool datadir_set_aside(struct datadir *datadir, const char *why, uint64_t proof);

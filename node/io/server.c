@@ -81,6 +81,7 @@ struct server {
     bool is_stopping;           /* The node has been told to stop, at once or after a delay. */
     bool is_stopped;            /* EFFECT_STOPPED was received; no more steps run. */
     bool restarts;              /* The node starts again after it has stopped. */
+    bool owes_membership_file;  /* No upkeep has been started that creates the file. */
     bool sets_store_aside;      /* It restarts with an empty store. */
     uint64_t proof;             /* For the store that is set aside; see datadir_set_aside. */
     uint64_t founding_until_ms; /* The end of FOUNDING_MS, or 0. */
@@ -186,11 +187,14 @@ static bool has_identity(struct server *server)
 }
 
 /* Return the exit status after a fatal error. Another start cannot help a node that has left,
- * unless it then joins again. */
+ * unless it then joins again, nor one that lacks its data volume. */
 static int fatal_status(const struct server *server)
 {
     const struct options *options = server->options;
 
+    if (node_has_refused_founding(server->node)) {
+        return SERVER_REFUSED;
+    }
     if (!node_has_left(server->node)) {
         return 1;
     }
@@ -508,10 +512,13 @@ static void start_node(struct server *server)
     ssize_t size = getrandom(seed, sizeof(seed), 0);
     ASSERT(size == (ssize_t)sizeof(seed));
     process_boot_id(boot_id);
+    bool has_file = datadir_has_membership_file(server->options);
+    server->owes_membership_file = !has_file && server->options->membership_file[0] != '\0';
     struct event event = {.type = EVENT_START,
                           .start = {.seed = seed,
                                     .boot_id = boot_id,
                                     .feature_level = feature_level_supported(),
+                                    .has_membership_file = has_file,
                                     .configuration = buf_bytes(&server->joined),
                                     .last_commit = &server->datadir.last,
                                     .commit_marker = server->datadir.has_commit_marker
@@ -613,6 +620,9 @@ static void end_batches(struct server *server)
     loop_flush(&server->loop);
     step_deferred(server);
     if (server->is_upkeep_due || server->unchecked_bytes > space_check_bytes(server->options)) {
+        start_upkeep(server);
+    }
+    if (server->owes_membership_file && node_is_serving(server->node)) {
         start_upkeep(server);
     }
     disk_start_reads(&server->disk);
@@ -802,11 +812,15 @@ static void start_upkeep(struct server *server)
     server->is_upkeep_due = false;
     struct upkeep_input input = {.shrinkage = node_shrinkage(server->node),
                                  .feature_level = node_feature_level(server->node),
+                                 .is_serving = node_is_serving(server->node),
                                  .is_member =
                                      !server->is_stopping && node_accepts_traffic(server->node)};
     if (server->upkeep.figures.old_stores.count > 0) {
         input.replicas_digest = node_replicas_digest(server->node);
         input.sees_damage = node_sees_damaged_replica(server->node);
+    }
+    if (input.is_serving) {
+        server->owes_membership_file = false;
     }
     upkeep_start(&server->upkeep, input);
 }

@@ -23,6 +23,6 @@ enum {
  * the node could not start, or SERVER_RESTART if the caller must call again with the same
  * `options`, which this function adjusts. The process exits with status 1 on a second signal, a
  * failed write, a fatal error in the core, or a shutdown that takes more than SERVER_STOP_MS. It
- * exits with SERVER_REFUSED if the node is no longer a member.
+ * exits with SERVER_REFUSED if the node is no longer a member, or must not create a cluster.
  * `client` says how to reach a member in order to join. */
 int server_run(struct options *options, const struct redis_client_options *client);

@@ -53,6 +53,10 @@ static void run_job(uv_work_t *work)
     struct upkeep_figures *figures = &upkeep->job_figures;
 
     datadir_check(datadir);
+    if (upkeep->input.is_serving && !upkeep->has_noted_serving) {
+        upkeep->has_noted_serving = true;
+        datadir_create_membership_file(datadir);
+    }
     if (upkeep->input.is_member && !upkeep->has_noted_member) {
         upkeep->has_noted_member = true;
         departure_note_member(datadir->options);

@@ -36,6 +36,7 @@ struct upkeep_orders {
 struct upkeep_input {
     const uint64_t *shrinkage; /* See node_shrinkage. upkeep_start copies it. */
     uint8_t feature_level;     /* The adopted one. */
+    bool is_serving;           /* See node_is_serving. */
     bool is_member;            /* The node accepts traffic; see departure_note_member. */
     uint64_t replicas_digest;  /* See node_replicas_digest. */
     bool sees_damage;          /* See node_sees_damaged_replica. */
@@ -60,7 +61,7 @@ struct upkeep {
     struct upkeep_orders job_orders;
     uint64_t shrinkage[STORAGE_RANGES_COUNT]; /* A copy. In the end, what the job has taken off. */
     struct upkeep_figures job_figures;
-    bool has_noted_member;
+    bool has_noted_member, has_noted_serving;
 
     uv_mutex_t mutex; /* Keeps upkeep_resume_writes and the job apart. */
 };

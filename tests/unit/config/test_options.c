@@ -244,6 +244,7 @@ TEST(every_key_has_its_default)
         {"initial-members", ""},
         {"join", ""},
         {"rejoin-id", ""},
+        {"membership-file", ""},
         {"replace", ""},
         {"cluster-name", "ringfort"},
         {"node-name", ""},
