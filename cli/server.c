@@ -1,5 +1,6 @@
 #include "cli/server.h"
 
+#include "cli/check.h"
 #include "cli/common/target.h"
 #include "cli/service.h"
 #include "cli/undo_flush.h"
@@ -119,21 +120,37 @@ static int run_node(const struct target *target, struct options *options)
     return status;
 }
 
+/* Return the exit status of --check. */
+static int print_check(const char *subcommand, const struct options *options)
+{
+    if (!check_configuration(subcommand, options)) {
+        return SERVER_REFUSED;
+    }
+    printf("the configuration of %s is valid\n", options->node_name);
+    return 0;
+}
+
 static int run(struct syntax syntax, const char *const *operands, int count, char **arguments)
 {
     struct options *options = mem_alloc(sizeof(*options));
     const char **given = mem_alloc_zero((size_t)count + 1, sizeof(*given)), *instance = NULL;
     int given_count = count, status = 2;
     struct target target;
-    bool plan_only = false;
-    const struct flag flags[] = {
-        {"--plan", .is_set = &plan_only}, {"--instance", .text = &instance}, {0}};
+    bool plan_only = false, check_only = false;
+    const struct flag flags[] = {{"--plan", .is_set = &plan_only},
+                                 {"--check", .is_set = &check_only},
+                                 {"--instance", .text = &instance},
+                                 {0}};
 
     memcpy(given, arguments, (size_t)count * sizeof(*given)); /* Parsing removes the flags. */
     syntax.flags = syntax.operands_min > 0 ? flags : flags + 1;
     syntax.takes_node_options = true;
-    if (target_parse(&target, &syntax, &count, arguments) &&
-        load_options(&target, options, instance, operands, count, arguments)) {
+    bool is_loaded = target_parse(&target, &syntax, &count, arguments) &&
+                     load_options(&target, options, instance, operands, count, arguments);
+    if (is_loaded && check_only) {
+        status = print_check(syntax.subcommand, options);
+    } else if (is_loaded &&
+               (plan_only || instance != NULL || check_before_start(syntax.subcommand, options))) {
         bool is_service = options->instances > 1 && instance == NULL;
         if (instance == NULL) {
             warn_of_replacement(&target, options);

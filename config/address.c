@@ -89,6 +89,14 @@ bool address_is_loopback(const char *host)
     return strspn(host, "0123456789.") == strlen(host);
 }
 
+bool address_has_loopback_host(const char *address)
+{
+    char host[128];
+    uint16_t port;
+
+    return address_parse(address, host, &port) && address_is_loopback(host);
+}
+
 bool address_is_hostname(const char *host)
 {
     return strchr(host, ':') == NULL && host[strspn(host, "0123456789.")] != '\0';

@@ -14,6 +14,8 @@ MUST_CHECK bool address_list_next(const char **list, char address[OPTIONS_TEXT_M
 bool address_map(const char *map, const char *address, char out[OPTIONS_TEXT_MAX]);
 /* Return true for 127.0.0.0/8, ::1 and localhost. */
 bool address_is_loopback(const char *host);
+/* Return whether `address` is a host:port whose host passes address_is_loopback. */
+bool address_has_loopback_host(const char *address);
 /* Return false for a numeric IPv4 or IPv6 address (without brackets) and for "". */
 bool address_is_hostname(const char *host);
 /* Return true for 0.0.0.0 and ::. */

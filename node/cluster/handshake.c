@@ -270,6 +270,23 @@ static int find_sender(const struct handshake *handshake, const struct control_h
     return can_judge && is_older && was_member ? SENDER_FORMER : SENDER_UNKNOWN;
 }
 
+/* Return whether the sender is on another machine, and advertises a peer address that would lead
+ * this node to itself. Both ends of a connection within one machine have the same address, or a
+ * loopback one. A node with peer-address-map translates the addresses of its peers. */
+static bool advertises_loopback(const struct handshake *handshake,
+                                const struct connection *connection,
+                                const struct control_hello *hello)
+{
+    char advertised[128], remote_ip[128];
+    uint16_t port;
+
+    copy_text(advertised, sizeof(advertised), hello->advertise[ADDRESS_PEER]);
+    return address_has_loopback_host(advertised) && connection->local_ip[0] != '\0' &&
+           address_parse(connection->address, remote_ip, &port) &&
+           !address_is_loopback(remote_ip) && strcmp(remote_ip, connection->local_ip) != 0 &&
+           handshake->env->options.peer_address_map[0] == '\0';
+}
+
 /* Return why a HELLO is refused, or NULL. `member` is the result of find_sender. */
 static const char *hello_problem(const struct handshake *handshake,
                                  const struct connection *connection,
@@ -286,6 +303,10 @@ static const char *hello_problem(const struct handshake *handshake,
                    ? "its node-name is not among the members"
                    : "its node-name was reused in a configuration that the refusing node has not "
                      "received";
+    }
+    if (advertises_loopback(handshake, connection, hello)) {
+        return "it advertises a loopback address to another machine: correct its peer-listen or "
+               "advertise-peer";
     }
     problem = member_problem(handshake, hello, (uint16_t)member);
     if (problem == NULL && connection->dialed && member != connection->member) {

@@ -1,5 +1,6 @@
 #include "node/cluster/membership.h"
 
+#include "config/address.h"
 #include "ring/host.h"
 
 #include <string.h>
@@ -27,12 +28,6 @@ static const char *running_member_problem(const struct membership *membership,
     return NULL;
 }
 
-static bool is_loopback(const char *address)
-{
-    return strncmp(address, "127.", 4) == 0 || strncmp(address, "localhost:", 10) == 0 ||
-           strncmp(address, "[::1]:", 6) == 0;
-}
-
 /* Begin to open the peer port for a joining node. Return why that is impossible, or NULL. */
 static const char *open_peer_port(struct membership *membership,
                                   const struct change_request *request)
@@ -41,8 +36,8 @@ static const char *open_peer_port(struct membership *membership,
     if (membership->env->options.peer_listen[0] == '\0') {
         return "this node was started with peer-listen off: restart it with a peer port";
     }
-    if (is_loopback(node_env_address(membership->env, ADDRESS_PEER)) &&
-        !is_loopback(request->member.address)) {
+    if (address_has_loopback_host(node_env_address(membership->env, ADDRESS_PEER)) &&
+        !address_has_loopback_host(request->member.address)) {
         return "this node's peer-listen is a loopback address: restart it with an address that "
                "other machines can reach, and with secret-file";
     }

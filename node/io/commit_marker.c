@@ -88,11 +88,31 @@ enum err commit_marker_decode(const uint8_t slot[COMMIT_MARKER_SLOT_SIZE],
     return in.failed ? ERR_CORRUPT : OK;
 }
 
+/* Find the current slot of the open file. Return false if no slot is valid. */
+static bool read_slots(struct commit_marker_file *file, struct commit_marker *found)
+{
+    uint8_t slot[COMMIT_MARKER_SLOT_SIZE];
+    bool is_found = false;
+
+    for (unsigned i = 0; i < COMMIT_MARKER_SLOTS; i++) {
+        struct commit_marker commit_marker;
+        uint64_t serial;
+        ssize_t size = pread(file->fd, slot, sizeof(slot), (off_t)i * COMMIT_MARKER_SLOT_SIZE);
+        if (size == COMMIT_MARKER_SLOT_SIZE &&
+            commit_marker_decode(slot, &commit_marker, &serial) == OK &&
+            (!is_found || serial > file->serial)) {
+            is_found = true;
+            *found = commit_marker;
+            file->serial = serial;
+            file->slot = 1 - i;
+        }
+    }
+    return is_found;
+}
+
 int commit_marker_open(struct commit_marker_file *file, const char *directory,
                        struct commit_marker *found, bool *is_found)
 {
-    uint8_t slot[COMMIT_MARKER_SLOT_SIZE];
-
     /* An existing file also counts as new: its creator may have crashed before syncing the
      * directory. */
     *file = (struct commit_marker_file){.fd = -1, .is_new = true};
@@ -108,22 +128,21 @@ int commit_marker_open(struct commit_marker_file *file, const char *directory,
     if (file->fd < 0) {
         return errno;
     }
-    for (unsigned i = 0; i < COMMIT_MARKER_SLOTS; i++) {
-        struct commit_marker commit_marker;
-        uint64_t serial;
-        ssize_t size = pread(file->fd, slot, sizeof(slot), (off_t)i * COMMIT_MARKER_SLOT_SIZE);
-        if (size == COMMIT_MARKER_SLOT_SIZE &&
-            commit_marker_decode(slot, &commit_marker, &serial) == OK &&
-            (!*is_found || serial > file->serial)) {
-            *is_found = true;
-            *found = commit_marker;
-            file->serial = serial;
-            file->slot = 1 - i;
-        }
-    }
+    *is_found = read_slots(file, found);
     /* A process that was killed may not have synced its last write. The other slot, which the next
      * write replaces, would then be the only durable one. */
     return *is_found && fdatasync(file->fd) != 0 ? errno : 0;
+}
+
+bool commit_marker_peek(const char *directory, struct commit_marker *found)
+{
+    struct commit_marker_file file = {0};
+
+    snprintf(file.path, sizeof(file.path), "%s/commit-marker", directory);
+    file.fd = open(file.path, O_RDONLY | O_CLOEXEC);
+    bool is_found = file.fd >= 0 && read_slots(&file, found);
+    commit_marker_close(&file);
+    return is_found;
 }
 
 int commit_marker_write(struct commit_marker_file *file, const struct commit_marker *commit_marker)

@@ -30,6 +30,9 @@ MUST_CHECK enum err commit_marker_decode(const uint8_t in[COMMIT_MARKER_SLOT_SIZ
  * store it in `found` and set `*is_found`. Return 0 or an errno value. */
 int commit_marker_open(struct commit_marker_file *file, const char *directory,
                        struct commit_marker *found, bool *is_found);
+/* Read the current marker in `directory` into `found`, without changing or syncing the file. Return
+ * false if there is none. */
+MUST_CHECK bool commit_marker_peek(const char *directory, struct commit_marker *found);
 /* Write a marker without syncing: it survives a crash of the process, but not of the machine.
  * Return 0 or an errno value. */
 int commit_marker_write(struct commit_marker_file *file, const struct commit_marker *commit_marker);

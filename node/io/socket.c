@@ -112,17 +112,48 @@ int socket_listen_shared(uv_tcp_t *listener, const struct sockaddr_storage *addr
     return result != 0 ? result : uv_listen((uv_stream_t *)listener, LISTEN_BACKLOG, on_accept);
 }
 
-int socket_try_listen(const char *address)
+static int resolve_without_loop(const char *address, struct sockaddr_storage *out)
 {
-    struct sockaddr_storage found;
     uv_loop_t uv;
     int result = uv_loop_init(&uv);
 
     if (result == 0) {
-        result = resolve_local(&uv, address, &found);
+        result = resolve_local(&uv, address, out);
         (void)uv_loop_close(&uv);
     }
+    return result;
+}
+
+int socket_try_listen(const char *address)
+{
+    struct sockaddr_storage found;
+    int result = resolve_without_loop(address, &found);
+
     return result != 0 ? result : try_bind(&found, SOCK_STREAM);
+}
+
+enum socket_place socket_place_of(const char *address, char numeric[64])
+{
+    struct sockaddr_storage found;
+    char host[128];
+    uint16_t port;
+
+    numeric[0] = '\0';
+    if (resolve_without_loop(address, &found) != 0) {
+        return SOCKET_UNRESOLVED;
+    }
+    socket_address_text((const struct sockaddr *)&found, numeric);
+    if (address_parse(numeric, host, &port) &&
+        (address_is_loopback(host) || address_is_wildcard(host))) {
+        return SOCKET_LOOPBACK;
+    }
+    /* Port 0 needs no privilege, and cannot disturb a running node. */
+    if (found.ss_family == AF_INET6) {
+        ((struct sockaddr_in6 *)&found)->sin6_port = 0;
+    } else {
+        ((struct sockaddr_in *)&found)->sin_port = 0;
+    }
+    return try_bind(&found, SOCK_DGRAM) == 0 ? SOCKET_THIS_MACHINE : SOCKET_OTHER_MACHINE;
 }
 
 uint64_t socket_silent_ns(int fd, uint64_t unknown_ns)

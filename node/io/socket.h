@@ -6,6 +6,17 @@
 
 #include "node/io/tcp_stream.h"
 
+/* Where an address leads from this machine. */
+enum socket_place {
+    SOCKET_UNRESOLVED,
+    SOCKET_LOOPBACK, /* Or a wildcard address, which leads to the same place when it is dialed. */
+    SOCKET_THIS_MACHINE,
+    SOCKET_OTHER_MACHINE,
+};
+
+/* Resolve `address` like socket_resolve_local, and return where it leads. `numeric` receives the
+ * result as by socket_address_text, or "". */
+enum socket_place socket_place_of(const char *address, char numeric[64]);
 /* Resolve `address` to the first result that belongs to this host. Return 0 or a libuv error. */
 int socket_resolve_local(struct loop *loop, const char *address, struct sockaddr_storage *out);
 /* Return whether `address` can be bound for both TCP and UDP. */
