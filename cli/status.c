@@ -111,7 +111,7 @@ static int query_once(const struct status *status, bool may_retry)
     return exit_status;
 }
 
-static int query(const struct status *status)
+static int query(struct status *status)
 {
     uint64_t began_ms = process_now_ms();
     int exit_status;
@@ -119,6 +119,7 @@ static int query(const struct status *status)
     while ((exit_status =
                 query_once(status, (process_now_ms() - began_ms) / 1000 < status->wait_s)) < 0) {
         process_sleep_ms(POLL_MS);
+        target_choose_host(&status->target, true /* is_quiet */);
     }
     return exit_status;
 }

@@ -17,6 +17,7 @@ set(OUTSIDE_node_tls OpenSSL::SSL)
 set(OUTSIDE_node_http PkgConfig::HIREDIS PkgConfig::MICROHTTPD)
 set(OUTSIDE_node_io rf_storage_rocks PkgConfig::UV PkgConfig::INIH)
 set(OUTSIDE_cli_backup ${ZSTD_LIBRARY})
+set(OUTSIDE_cli_bug_report ${ZLIB_LIBRARY})
 
 function(folder_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "FILES;LINK")

@@ -14,6 +14,7 @@ pkg_check_modules(JANSSON IMPORTED_TARGET jansson) # Optional: only one test nee
 find_path(MSGPACK_INCLUDE msgpack.h REQUIRED)
 find_library(MSGPACK_LIBRARY NAMES msgpackc msgpack-c REQUIRED)
 find_library(ZSTD_LIBRARY NAMES libzstd.a zstd REQUIRED)
+find_library(ZLIB_LIBRARY NAMES libz.a z REQUIRED)
 
 # The shipped program uses jemalloc (node/io/memory_budget.c). Sanitizers bring their own allocator.
 if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize")

@@ -154,7 +154,8 @@ def ringfort_page(program):
             "CONNECTION OPTIONS": [
                 roff(
                     "Every subcommand that connects to a node takes these flags. `--host` and `--port` are "
-                    "the long forms of `-h` and `-p`."
+                    "the long forms of `-h` and `-p`. `-h` also takes a list HOST[:PORT],HOST[:PORT]..., "
+                    "of which the first node that answers is used."
                 ),
                 *(
                     item(flag, f"{text} Environment variable: `{variable}`.")
@@ -179,6 +180,7 @@ def ringfort_page(program):
             "FILES": [
                 item("/etc/ringfort/ringfort.conf", "The configuration of the systemd unit ringfort.service."),
                 item("/var/lib/ringfort", "The data directory of that unit."),
+                item("/var/lib/ringfort-host/member", "The membership-file of that unit."),
                 item("/usr/share/ringfort", "Alerting rules for Prometheus, and a dashboard for Grafana."),
                 item("/usr/share/doc/ringfort/docs", "The manual. Begin with operating/deploy.md."),
             ],

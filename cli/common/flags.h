@@ -28,6 +28,7 @@ struct syntax {
      * to be parsed as options, and only the first `operands_min` arguments are checked. */
     bool takes_node_options;
     bool takes_url; /* The subcommand hides the credentials of its operand. Others refuse them. */
+    bool uses_all_hosts; /* target_parse need not choose among several hosts. */
 };
 
 /* Store the values of the flags in `syntax` and in `shared`, which may be NULL, and leave only the

@@ -1,5 +1,6 @@
 #include "cli/common/target.h"
 
+#include "config/address.h"
 #include "node/io/config_file.h"
 #include "ring/host.h"
 
@@ -52,14 +53,86 @@ bool target_read_password(const char *subcommand, const char *flag, const char *
     return is_ok;
 }
 
+bool target_next_host(const struct target *target, const char **rest, char host[TARGET_HOST_SIZE],
+                      int *port)
+{
+    const char *from = *rest + strspn(*rest, " ");
+    size_t size = strcspn(from, ",");
+    char entry[TARGET_HOST_SIZE];
+    uint16_t own_port;
+
+    if (size == 0 || size >= sizeof(entry)) {
+        return false;
+    }
+    snprintf(entry, sizeof(entry), "%.*s", (int)size, from);
+    *port = target->default_port;
+    if (address_parse(entry, host, &own_port)) {
+        *port = own_port;
+    } else if (entry[0] == '[' && entry[size - 1] == ']') {
+        snprintf(host, TARGET_HOST_SIZE, "%.*s", (int)size - 2, entry + 1);
+    } else if (strchr(entry, ':') != NULL && strchr(entry, ':') == strrchr(entry, ':')) {
+        return false; /* An IPv6 address has more colons, so this is a bad port. */
+    } else {
+        memcpy(host, entry, size + 1);
+    }
+    *rest = from + size + (from[size] == ',');
+    return true;
+}
+
+/* Return whether the target's node can take a command. Any reply to PING shows that, except the one
+ * with which a full node closes the connection. Unless `is_quiet`, print the reason if not. */
+static bool can_take_commands(const struct target *target, bool is_quiet)
+{
+    struct redis_client *client =
+        redis_client_connect(target->host, target->port, &target->options);
+    redisReply *reply = redis_client_command(client, "PING");
+    const char *problem = redis_reply_problem(reply, client);
+    bool can = reply != NULL && strstr(problem, "max number of clients") == NULL;
+
+    if (!can && !is_quiet) {
+        (void)flags_refuse(target->subcommand, "skipping %s:%d: %s", target->host, target->port,
+                           problem);
+    }
+    freeReplyObject(reply);
+    redis_client_free(client);
+    return can;
+}
+
+void target_choose_host(struct target *target, bool is_quiet)
+{
+    const char *rest = target->hosts;
+
+    target->host = target->chosen_host;
+    while (target_next_host(target, &rest, target->chosen_host, &target->port)) {
+        if (*rest == '\0' || can_take_commands(target, is_quiet)) {
+            return;
+        }
+    }
+}
+
+/* Check the whole list of hosts, and leave the last one in use. */
+static bool parse_hosts(struct target *target)
+{
+    target->host = target->chosen_host;
+    for (const char *rest = target->hosts; *rest != '\0';) {
+        if (!target_next_host(target, &rest, target->chosen_host, &target->port)) {
+            return flags_refuse(target->subcommand,
+                                "-h needs HOST or HOST:PORT, or several of them separated by "
+                                "commas, not '%s'",
+                                target->hosts);
+        }
+    }
+    return true;
+}
+
 bool target_parse(struct target *target, const struct syntax *syntax, int *count, char **arguments)
 {
     struct redis_client_options *options = &target->options;
     const char *password_file = variable("RINGFORT_PASSWORD_FILE");
     uint64_t port = 0;
     const struct flag flags[] = {
-        {"-h", .text = &target->host},
-        {"--host", .text = &target->host},
+        {"-h", .text = &target->hosts},
+        {"--host", .text = &target->hosts},
         {"--port", .integer = &port, .min = 1, .max = UINT16_MAX},
         {"-p", .integer = &port, .min = 1, .max = UINT16_MAX},
         {"--cluster", .text = &options->cluster_name},
@@ -86,11 +159,11 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
                             "and needs --cert; see ringfort help %s",
                             target->subcommand);
     }
-    target->is_named = target->host != NULL || port != 0;
-    if (target->host == NULL) {
-        target->host = "127.0.0.1";
+    target->is_named = target->hosts != NULL || port != 0;
+    if (target->hosts == NULL) {
+        target->hosts = "127.0.0.1";
     }
-    target->port = port != 0 ? (int)port : TARGET_DEFAULT_PORT;
+    target->default_port = port != 0 ? (int)port : TARGET_DEFAULT_PORT;
     options->uses_tls = options->uses_tls || options->tls.ca_file != NULL ||
                         options->tls.cert_file != NULL || options->tls.is_insecure ||
                         options->server_name != NULL;
@@ -98,8 +171,13 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
     if (password_file != NULL) {
         options->password = target->password;
     }
-    return password_file == NULL || target_read_password(target->subcommand, "--password-file",
-                                                         password_file, target->password);
+    bool is_ok = parse_hosts(target) && (password_file == NULL ||
+                                         target_read_password(target->subcommand, "--password-file",
+                                                              password_file, target->password));
+    if (is_ok && !syntax->uses_all_hosts) {
+        target_choose_host(target, false /* is_quiet */);
+    }
+    return is_ok;
 }
 
 bool target_name_cluster(const struct target *target, struct options *options, struct buf *error)

@@ -6,23 +6,33 @@
 #include "config/options.h"
 #include "node/io/cluster_client.h"
 
-enum { TARGET_DEFAULT_PORT = 6379 };
+enum { TARGET_DEFAULT_PORT = 6379, TARGET_HOST_SIZE = 256 };
 
 struct target {
     const char *subcommand; /* Its name, for error messages. */
-    const char *host;
+    const char *host;       /* The node in use. */
     int port;
-    bool is_named; /* -h or -p was given. */
+    const char *hosts;                  /* The value of -h: HOST[:PORT],HOST[:PORT]... */
+    int default_port;                   /* For the entries of `hosts` that have none. */
+    char chosen_host[TARGET_HOST_SIZE]; /* `host` may point to it. */
+    bool is_named;                      /* -h or -p was given. */
     struct redis_client_options options;
     char password[OPTIONS_TEXT_MAX]; /* From --password-file; `options` may point to it. */
 };
 
 /* Parse a command line as flags_parse() does, together with the connection flags of
  * docs/reference/cli.md, which override their environment variables. Fill in `target`, which
- * borrows the arguments and must outlive its copies. The default is 127.0.0.1:6379. Return false
- * after printing an error. */
+ * borrows the arguments and must outlive its copies. The default is 127.0.0.1:6379. Of several
+ * hosts, one is chosen as by target_choose_host. Return false after printing an error. */
 MUST_CHECK bool target_parse(struct target *target, const struct syntax *syntax, int *count,
                              char **arguments);
+/* Copy the first entry of `*rest`, which is target->hosts at first, and move `*rest` past it.
+ * Return false if the list is at its end, or the entry is malformed. */
+MUST_CHECK bool target_next_host(const struct target *target, const char **rest,
+                                 char host[TARGET_HOST_SIZE], int *port);
+/* Of several hosts, use the first that accepts the connection and answers, or else the last one.
+ * Unless `is_quiet`, print which are passed over. A single host is not contacted. */
+void target_choose_host(struct target *target, bool is_quiet);
 /* Read a password from the file that `flag` names. Return false after printing an error. */
 MUST_CHECK bool target_read_password(const char *subcommand, const char *flag, const char *path,
                                      char out[OPTIONS_TEXT_MAX]);

@@ -61,7 +61,7 @@ bool cluster_client_add_nodes(struct cluster_client *cluster, const char *nodes,
     return false;
 }
 
-static void add_status(struct cluster_client *cluster, struct bytes json)
+void cluster_client_add_status(struct cluster_client *cluster, struct bytes json)
 {
     char name[sizeof(cluster->members->name)], address[OPTIONS_TEXT_MAX];
 
@@ -79,7 +79,7 @@ bool cluster_client_add_reply(struct cluster_client *cluster, const redisReply *
     enum { NAME, HOST, PORT, IS_SELF, FIELDS_COUNT };
 
     if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
-        add_status(cluster, redis_reply_bytes(reply));
+        cluster_client_add_status(cluster, redis_reply_bytes(reply));
         return true;
     }
     for (size_t i = 0; reply != NULL && i < reply->elements; i++) {

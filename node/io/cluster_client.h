@@ -36,6 +36,8 @@ struct cluster_member *cluster_client_add(struct cluster_client *cluster, const 
  * an error about the --nodes of `subcommand`. */
 MUST_CHECK bool cluster_client_add_nodes(struct cluster_client *cluster, const char *nodes,
                                          const char *subcommand);
+/* Add the members in `json`, the text of a reply to RF.STATUS JSON. */
+void cluster_client_add_status(struct cluster_client *cluster, struct bytes json);
 /* Add the members in a reply to RF.SNAPSHOT MEMBERS or RF.STATUS JSON. Return false if the reply is
  * NULL, an error or a malformed array, of which some members may have been added. */
 bool cluster_client_add_reply(struct cluster_client *cluster, const struct redisReply *reply);
