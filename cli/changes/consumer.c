@@ -45,12 +45,17 @@ struct consumer {
     bool has_position, has_warned, is_rolled_back;
 };
 
+struct pipeline_command {
+    size_t start, size; /* Within the text of the pipeline. */
+    bool is_select;
+};
+
 /* Commands that are sent and repeated together. */
 struct pipeline {
     struct buf text;
-    struct buf is_select; /* One bool for each command. */
-    int database;         /* The selected one, or -1. */
-    struct buf replies;   /* An array of redisReply *, without the replies of SELECT. */
+    struct buf commands; /* An array of struct pipeline_command. */
+    int database;        /* The selected one, or -1. */
+    struct buf replies;  /* An array of redisReply *, without the replies of SELECT. */
 };
 
 static bool refuse(struct consumer *consumer, const char *what, const char *why)
@@ -75,7 +80,7 @@ static struct pipeline pipeline_new(void)
     struct pipeline pipeline = {.database = -1};
 
     buf_init(&pipeline.text, SIZE_MAX);
-    buf_init(&pipeline.is_select, SIZE_MAX);
+    buf_init(&pipeline.commands, SIZE_MAX);
     buf_init(&pipeline.replies, SIZE_MAX);
     return pipeline;
 }
@@ -98,14 +103,18 @@ static void pipeline_release(struct pipeline *pipeline)
 {
     pipeline_free_replies(pipeline);
     buf_release(&pipeline->replies);
-    buf_release(&pipeline->is_select);
+    buf_release(&pipeline->commands);
     buf_release(&pipeline->text);
 }
 
 static void pipeline_add(struct pipeline *pipeline, const struct bytes *argv, size_t argc)
 {
+    struct pipeline_command command = {.start = pipeline->text.size,
+                                       .is_select = bytes_equal(argv[0], BYTES_LITERAL("SELECT"))};
+
     redis_client_encode(&pipeline->text, argc, argv);
-    buf_put_u8(&pipeline->is_select, bytes_equal(argv[0], BYTES_LITERAL("SELECT")));
+    command.size = pipeline->text.size - command.start;
+    buf_put(&pipeline->commands, &command, sizeof(command));
 }
 
 /* A command that reads one key. */
@@ -196,7 +205,47 @@ static enum attempt verify(struct consumer *consumer)
     return result;
 }
 
-/* Send the commands once. The cause of a failure is in consumer->nodes.error. */
+/* Send the commands from index `*next` on, after the SELECTs before it, and advance `*next` past
+ * those that have their replies. A node with queue-max-time-ms refuses the end of a long pipeline,
+ * however often that is repeated, so -BUSY after some progress leaves the rest for another call. */
+static enum attempt send_rest(struct consumer *consumer, struct pipeline *pipeline, size_t *next)
+{
+    const struct pipeline_command *commands = (const void *)pipeline->commands.data;
+    size_t count = pipeline->commands.size / sizeof(*commands), first = *next;
+    size_t replies_size = pipeline->replies.size;
+
+    for (size_t i = 0; i < count; i++) {
+        if (i >= first || commands[i].is_select) {
+            redis_client_append_raw(
+                consumer->client,
+                (struct bytes){pipeline->text.data + commands[i].start, commands[i].size});
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (i < first && !commands[i].is_select) {
+            continue;
+        }
+        redisReply *reply = redis_client_read_reply(consumer->client);
+        bool is_left = redis_reply_has_code(reply, "BUSY") && pipeline->replies.size > replies_size;
+        if (!is_left &&
+            (is_temporary(reply) || (commands[i].is_select && reply->type == REDIS_REPLY_ERROR))) {
+            enum attempt result = is_temporary(reply) ? ATTEMPT_FAILED : ATTEMPT_DENIED;
+            fail_connection(consumer, reply);
+            freeReplyObject(reply);
+            return result;
+        }
+        bool is_taken = i == *next && !is_left;
+        *next += is_taken;
+        if (is_taken && !commands[i].is_select) {
+            buf_put(&pipeline->replies, &reply, sizeof(reply));
+        } else {
+            freeReplyObject(reply);
+        }
+    }
+    return ATTEMPT_DONE;
+}
+
+/* Run the commands on one connection. The cause of a failure is in consumer->nodes.error. */
 static enum attempt attempt(struct consumer *consumer, struct pipeline *pipeline)
 {
     bool is_new = consumer->client == NULL;
@@ -206,26 +255,11 @@ static enum attempt attempt(struct consumer *consumer, struct pipeline *pipeline
     }
     redis_client_set_timeout(consumer->client, consumer->timeout_ms);
     enum attempt result = is_new ? verify(consumer) : ATTEMPT_DONE;
-    if (result != ATTEMPT_DONE) {
-        return result;
+    size_t count = pipeline->commands.size / sizeof(struct pipeline_command);
+    for (size_t next = 0; result == ATTEMPT_DONE && next < count;) {
+        result = send_rest(consumer, pipeline, &next);
     }
-    redis_client_append_raw(consumer->client, buf_bytes(&pipeline->text));
-    for (size_t i = 0; i < pipeline->is_select.size; i++) {
-        redisReply *reply = redis_client_read_reply(consumer->client);
-        bool is_select = pipeline->is_select.data[i];
-        if (is_temporary(reply) || (is_select && reply->type == REDIS_REPLY_ERROR)) {
-            result = is_temporary(reply) ? ATTEMPT_FAILED : ATTEMPT_DENIED;
-            fail_connection(consumer, reply);
-            freeReplyObject(reply);
-            return result;
-        }
-        if (is_select) {
-            freeReplyObject(reply);
-        } else {
-            buf_put(&pipeline->replies, &reply, sizeof(reply));
-        }
-    }
-    return ATTEMPT_DONE;
+    return result;
 }
 
 /* Get a reply to each command that is no temporary error. */
