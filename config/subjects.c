@@ -42,7 +42,7 @@ static const struct option_subject SUBJECTS[] = {
      "What one client or request may use, and details of how commands behave. See "
      "[Limits](../concepts/limits.md).",
      {"max-clients", "timeout", "max-value-bytes", "max-request-bytes", "client-output-max-bytes",
-      "user-turn-us", "stream-*", "redis-version"}},
+      "queue-max-time-ms", "user-turn-us", "stream-*", "redis-version"}},
     {"Transactions and scripts",
      "How large and how long a transaction or a script may be. See "
      "[Transactions](../clients/transactions.md) and [Scripting](../clients/scripting.md).",

@@ -209,7 +209,7 @@ static void on_stats(struct node *node, const struct shell_stats *stats)
     clients_on_stats(node->clients, node->env.now);
     member_health_set_at_max_clients(&node->health, clients_are_at_limit(node->clients));
     capacity_on_stats(&node->capacity);
-    member_health_on_stats(&node->health);
+    member_health_on_stats(&node->health, clients_symptoms(node->clients, node->env.now));
     disk_space_on_stats(&node->disk_space, member_health_stops_writes(&node->health));
     keyspace_set_corrupt_slots(node->env.keyspace, stats->storage.corrupt_first_slot,
                                stats->storage.corrupt_end_slot);

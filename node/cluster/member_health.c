@@ -34,6 +34,7 @@ static bool store(struct health_report *stored, struct health_report report)
 
     if (stored->is_known == report.is_known && stored->disk_is_slow == report.disk_is_slow &&
         stored->disk_is_too_slow == report.disk_is_too_slow &&
+        stored->disk_hangs == report.disk_hangs && stored->symptoms == report.symptoms &&
         stored->has_corrupt_file == report.has_corrupt_file &&
         memcmp(&stored->clients, &report.clients, sizeof(report.clients)) == 0 &&
         stored->unreached_count == report.unreached_count &&
@@ -61,6 +62,13 @@ static bool is_partner(const struct member_health *health, uint16_t member)
 static bool disk_is_too_slow(const struct member_health *health)
 {
     return health->late_count == LATE_SAMPLES;
+}
+
+/* Return true if no request that needs this disk can end in time. */
+static bool disk_hangs(const struct member_health *health)
+{
+    return disk_is_too_slow(health) &&
+           health->env->shell.disk_wait_ms >= health->env->options.request_timeout_ms;
 }
 
 /* A store that refuses all writes until compaction catches up is of no more use to a quorum than
@@ -185,11 +193,12 @@ void member_health_set_at_max_clients(struct member_health *health, bool is_at_m
     }
 }
 
-void member_health_on_stats(struct member_health *health)
+void member_health_on_stats(struct member_health *health, uint32_t symptoms)
 {
     struct node_env *env = health->env;
     bool is_late = is_sample_late(env);
 
+    health->symptoms = symptoms;
     if (env->state != NODE_SERVING) {
         return;
     }
@@ -216,12 +225,10 @@ void member_health_on_stats(struct member_health *health)
 
 bool member_health_stops_writes(const struct member_health *health)
 {
-    const struct node_env *env = health->env;
-
     if (MUTANT(slow_replica_refuses_writes)) {
         return health->is_withdrawn;
     }
-    return health->is_withdrawn && env->shell.disk_wait_ms >= env->options.request_timeout_ms;
+    return health->is_withdrawn && disk_hangs(health);
 }
 
 /* -- Reports. */
@@ -290,6 +297,8 @@ bool member_health_update(struct member_health *health)
 
     decide_on_clients(health);
     own.clients = lasting.clients = health->clients;
+    own.disk_hangs = lasting.disk_hangs = disk_hangs(health);
+    own.symptoms = lasting.symptoms = health->symptoms;
     own.has_corrupt_file = lasting.has_corrupt_file =
         keyspace_has_corrupt_file(health->env->keyspace);
     for (uint16_t i = 0; i < health->members->count; i++) {
@@ -339,6 +348,8 @@ struct control_health member_health_report_to(const struct member_health *health
                                    .is_at_max_clients = report->clients.is_at_max_clients,
                                    .stops_soon = report->clients.stops_soon,
                                    .gives_up_clients = report->clients.gives_up_clients,
+                                   .disk_responds = report->disk_is_too_slow && !report->disk_hangs,
+                                   .symptoms = report->symptoms,
                                    .unreached = unreached,
                                    .unreached_count = count,
                                    .heard = heard->members,
@@ -355,6 +366,8 @@ void member_health_on_report(struct member_health *health, uint16_t member,
     if (report != NULL) {
         checked.disk_is_slow = report->disk_is_slow || report->disk_hangs;
         checked.disk_is_too_slow = report->disk_hangs;
+        checked.disk_hangs = report->disk_hangs && !report->disk_responds;
+        checked.symptoms = report->symptoms;
         checked.has_corrupt_file = report->has_corrupt_file;
         checked.clients = (struct client_state){.is_at_max_clients = report->is_at_max_clients,
                                                 .stops_soon = report->stops_soon,
@@ -423,11 +436,14 @@ void member_health_describe(const struct member_health *health, uint16_t member,
         out->has_health = true;
         out->disk_is_slow = disk_is_slow(health);
         out->disk_is_too_slow = disk_is_too_slow(health);
+        out->disk_hangs = disk_hangs(health);
         out->is_withdrawn = health->is_withdrawn;
     } else {
         out->has_health = report->is_known;
         out->disk_is_slow = report->disk_is_slow;
         out->disk_is_too_slow = report->disk_is_too_slow;
+        out->disk_hangs = report->disk_hangs;
+        out->symptoms = report->symptoms;
         out->is_withdrawn = health->links->peers[member].status.is_withdrawn;
     }
     struct client_state clients =

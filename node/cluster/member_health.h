@@ -1,5 +1,5 @@
-/* node/cluster/member_health.h - whether each member's disk responds and is intact, and which
- * members it cannot reach.
+/* node/cluster/member_health.h - whether each member's disk responds and is intact, which
+ * members it cannot reach, and whether its requests succeed.
  *
  * A member can answer every PING and still be of no use to a quorum. Each member therefore reports
  * on itself in its PINGs. A report never changes whether any member is live.
@@ -28,9 +28,10 @@
  * and keeps the size of a report independent of the size of the cluster.
  *
  * Partners get every change within a second. The other members get only what lasts: a disk that is
- * too slow, a corrupt file, its state toward clients, and the loss of a partner that is alive
- * according to gossip. The death of a member therefore does not make each of the others ping the
- * whole cluster. */
+ * too slow, a corrupt file, its state toward clients, the symptoms of its requests
+ * (redis/session/symptoms.h), and the loss of a partner that is alive according to gossip. The
+ * death of a member therefore does not make each of the others ping the whole cluster, but only
+ * those whose requests it has failed. */
 #pragma once
 
 #include "node/cluster/liveness.h"
@@ -54,9 +55,11 @@ struct member_health {
     uint64_t late_ns;    /* The time of the last one. */
     bool is_withdrawn;
     struct client_state clients;
+    uint32_t symptoms;
     bool has_seen_corrupt_partner; /* Since this process began. */
     struct health_report {
-        bool is_known, disk_is_slow, disk_is_too_slow, has_corrupt_file;
+        bool is_known, disk_is_slow, disk_is_too_slow, disk_hangs, has_corrupt_file;
+        uint32_t symptoms;
         struct client_state clients;
         uint16_t unreached_count;
         uint16_t *unreached;              /* Owned. */
@@ -72,8 +75,9 @@ struct member_health {
 
 /* Free the reports. */
 void member_health_release(struct member_health *health);
-/* Judge this node's disk by new shell statistics, and withdraw or return if that is due. */
-void member_health_on_stats(struct member_health *health);
+/* Judge this node's disk by new shell statistics, and withdraw or return if that is due. Keep
+ * `symptoms`, the set of this node's symptoms, for the next reports. */
+void member_health_on_stats(struct member_health *health, uint32_t symptoms);
 /* Record whether this node has reached max-clients, and log a change. */
 void member_health_set_at_max_clients(struct member_health *health, bool is_at_max_clients);
 /* Tell all members that this node is about to stop, and give up its clients if possible. */

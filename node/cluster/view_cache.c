@@ -487,8 +487,8 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     memcpy(view->context_key, cache->identity->token_key, sizeof(view->context_key));
     view->identity.actor = cache->actor->id;
     view->disk_space = cache->disk_space->level;
-    view->is_write_stalled =
-        cache->disk_space->stall != WRITE_STALL_NONE || cache->disk_space->is_blocked;
+    view->is_write_stalled = cache->disk_space->stall != WRITE_STALL_NONE;
+    view->is_commit_queue_full = cache->disk_space->is_blocked;
     view->backup_ms = last_backup_wall_ms(cache->last_backup);
     view->backup_damage = last_backup_damage_count(cache->last_backup);
     view->newest_epoch = keyspace_newest_epoch(env->keyspace);

@@ -61,6 +61,9 @@ STRUCT(control_health, true,
     /* Those of them whose datagrams it still receives. This tells the direction of a cut. */
     FIELD_NUMBERS(4, uint16_t, heard, .max = CONFIGURATION_MEMBERS_MAX)
     FIELD_NUMBER(5, bool, has_corrupt_file)
+    /* The remaining fields are absent before version 2.3. */
+    FIELD_NUMBER(6, bool, disk_responds) /* With disk_hangs: operations end within the timeout. */
+    FIELD_NUMBER(7, uint32_t, symptoms)  /* See redis/session/symptoms.h. */
     FIELD_NUMBER(10, bool, is_at_max_clients)
     FIELD_NUMBER(11, bool, stops_soon)       /* It has announced its stop. */
     FIELD_NUMBER(12, bool, gives_up_clients) /* It has done so, and others can take its clients. */)

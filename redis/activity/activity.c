@@ -15,6 +15,9 @@ struct activity {
     struct hot_keys_top top;
     struct hot_keys sketch;
     struct timeline timeline;
+    uint64_t syncs_count, syncs_sum_us; /* The totals in the last shell statistics. */
+    uint64_t sync_mean_us;              /* Of the last statistics that had new syncs. */
+    uint64_t sync_us;
 };
 
 struct activity *activity_new(struct clients *clients)
@@ -98,6 +101,34 @@ void activity_on_event(struct clients *clients)
     if (now_ms - clients->activity->start_ms >= TIMELINE_INTERVAL_MS) {
         begin_interval(clients, now_ms / TIMELINE_INTERVAL_MS);
     }
+}
+
+void activity_on_stats(struct clients *clients)
+{
+    const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
+    struct activity *activity = clients->activity;
+    uint64_t count = 0;
+
+    if (shell == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < DURATION_BUCKETS; i++) {
+        count += shell->fsyncs.counts[i];
+    }
+    if (count > activity->syncs_count) {
+        activity->sync_mean_us =
+            (shell->fsyncs.sum_us - activity->syncs_sum_us) / (count - activity->syncs_count);
+        activity->sync_us = activity->sync_mean_us;
+    } else {
+        activity->sync_us = MAX(activity->sync_mean_us, shell->disk_wait_ms * 1000);
+    }
+    activity->syncs_count = count;
+    activity->syncs_sum_us = shell->fsyncs.sum_us;
+}
+
+uint64_t activity_sync_us(const struct clients *clients)
+{
+    return clients->activity->sync_us;
 }
 
 static void sample(const struct invocation *in)

@@ -32,3 +32,8 @@ const struct timeline *activity_timeline(struct clients *clients);
 /* Return the hottest keys of the last complete window, with their numbers of samples. The module
  * owns the result. */
 const struct hot_keys_top *activity_hot_keys(const struct clients *clients);
+/* Take the times of the syncs from new shell statistics. */
+void activity_on_stats(struct clients *clients);
+/* Return the mean duration of the latest syncs in microseconds, or 0 before the first. While none
+ * ends, the result grows with the time for which the disk has been busy. */
+uint64_t activity_sync_us(const struct clients *clients);

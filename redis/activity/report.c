@@ -55,6 +55,7 @@ static void put_figures(struct clients *clients, struct buf *out)
         [REPORT_MEMORY_BYTES] = figures->shell.resident_bytes,
         [REPORT_HINTS_PENDING] = figures->quorum.hints_pending,
         [REPORT_READ_REPAIRS] = figures->quorum.read_repair_started,
+        [REPORT_SYNC_US] = activity_sync_us(clients),
     };
 
     if (clients->io.count_snapshots != NULL) {

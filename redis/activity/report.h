@@ -31,6 +31,7 @@ enum report_figure {
     REPORT_SNAPSHOTS,     /* The open ones. A node of 2.0 reports none. */
     REPORT_HINTS_PENDING, /* A node before 2.2 reports 0 for this figure and the next. */
     REPORT_READ_REPAIRS,  /* Since the node has started. */
+    REPORT_SYNC_US,       /* See activity_sync_us. A node before 2.3 reports 0. */
     REPORT_FIGURES,
 };
 

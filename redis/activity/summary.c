@@ -53,6 +53,7 @@ static void put_node(const struct summary *summary, unsigned member, const struc
         [REPORT_SNAPSHOTS] = "snapshots",
         [REPORT_HINTS_PENDING] = "hints_pending",
         [REPORT_READ_REPAIRS] = "read_repairs",
+        [REPORT_SYNC_US] = "sync_us",
     };
     const struct timeline_counts *last = &report->samples[summary->request->intervals_count - 1];
     uint64_t requests =
@@ -67,6 +68,9 @@ static void put_node(const struct summary *summary, unsigned member, const struc
         }
     }
     json_put_double(out, "requests", per_second(requests), 1);
+    json_put_double(out, "errors",
+                    per_second(last->of[TIMELINE_REJECTED] + last->of[TIMELINE_UNCERTAIN]), 1);
+    json_put_double(out, "client_errors", per_second(last->of[TIMELINE_CLIENT_ERRORS]), 1);
     json_put_u64(out, "p99_us", timeline_percentile_us(last, 0.99));
     json_begin_array(out, "alerts");
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {

@@ -47,6 +47,7 @@
 #include "redis/session/output.h"
 #include "redis/session/pipeline.h"
 #include "redis/session/session.h"
+#include "redis/session/symptoms.h"
 #include "redis/tracking/tracking.h"
 #include "redis/types/runner.h"
 
@@ -133,6 +134,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->inflight = inflight_new(clients);
     clients->admission = admission_new(clients);
     clients->calls = calls_new(clients);
+    clients->symptoms = symptoms_new();
     clients->scripts = scripts_new(&(struct scripts_io){.vm = {io->clock_ns, io->watch_script},
                                                         .log = log_for_script,
                                                         .context = clients,
@@ -175,6 +177,7 @@ void clients_free(struct clients *clients)
     map_release(&clients->ended_scripts);
     scripts_free(clients->scripts);
     operation_abandon_all(clients);
+    symptoms_free(clients);
     calls_free(clients);
     admission_free(clients);
     hold_free(clients);
@@ -484,6 +487,13 @@ void clients_on_stats(struct clients *clients, struct now now)
     accounts_report(clients);
     clients->now = now;
     login_on_stats(clients);
+    symptoms_sample(clients);
+    activity_on_stats(clients);
+}
+
+uint32_t clients_symptoms(const struct clients *clients, struct now now)
+{
+    return symptoms_at(clients, now.ns);
 }
 
 bool clients_are_at_limit(const struct clients *clients)
@@ -532,6 +542,7 @@ void clients_on_transit(struct clients *clients, struct now now)
 {
     clients->now = now;
     inflight_on_transit(clients);
+    symptoms_on_progress(clients);
     schedule_turn(clients);
 }
 

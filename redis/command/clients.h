@@ -106,6 +106,8 @@ struct client_counts clients_count(const struct clients *clients);
 void clients_on_stats(struct clients *clients, struct now now);
 /* Return whether the node has reached max-clients, now or in the last few seconds. */
 bool clients_are_at_limit(const struct clients *clients);
+/* Return the set of this node's symptoms (redis/session/symptoms.h). */
+uint32_t clients_symptoms(const struct clients *clients, struct now now);
 /* Append the HTTP page at `path` to `out`, and return its status: 200, 404 or 503. Not during an
  * event. */
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out);

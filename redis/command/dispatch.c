@@ -26,6 +26,7 @@
 #include "redis/session/login.h"
 #include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
+#include "redis/session/symptoms.h"
 #include "ring/slot.h"
 #include "txn/commit/commit.h"
 
@@ -319,6 +320,19 @@ enum session_block dispatch_wait_reason(struct invocation *in)
     return BLOCK_NONE;
 }
 
+bool dispatch_may_refuse(const struct command *command)
+{
+    return command_accesses_data(command) && command->in_multi != IN_MULTI_WATCH &&
+           !command_has_word(command->acl, BYTES_LITERAL("connection"));
+}
+
+void dispatch_refuse_overdue(struct invocation *in)
+{
+    in->clients->stats.shed++;
+    symptoms_note(in->clients, SYMPTOM_SHEDDING);
+    reply_error(&in->reply, ERROR_OVERLOADED);
+}
+
 static struct call *call_of(const struct invocation *in)
 {
     struct call *call = call_new(in->session, in->command);
@@ -379,6 +393,9 @@ static void reply_early(struct invocation *in, struct call *call)
     if (in->command != NULL) {
         command_stats_add_rejected(in->clients, in->command);
         audit_on_rejected(in);
+        if (in->reply.buf->size > 0 && in->reply.buf->data[0] == '-') {
+            symptoms_on_error(call, in->command);
+        }
     }
     buf_put_bytes(reply.buf, buf_bytes(in->reply.buf));
     call->command = NULL;
@@ -510,6 +527,14 @@ void dispatch_resume(struct call *call)
     if (call->timed_out && clients->now.ns - call->arrived_ns >= timeout_ns) {
         reply_error(&in.reply, "TRYAGAIN no quorum: this command timed out behind an earlier "
                                "command on the same key; nothing was applied");
+        symptoms_on_error(call, call->command);
+        reply_early(&in, call);
+        return;
+    }
+    if (admission_is_overdue(call->session, call->arrived_ns) &&
+        dispatch_may_refuse(call->command)) {
+        dispatch_refuse_overdue(&in);
+        symptoms_on_error(call, call->command);
         reply_early(&in, call);
         return;
     }
@@ -556,6 +581,9 @@ void dispatch_on_done(struct call *call)
                                   call->command->in_multi == IN_MULTI_EXEC)) {
         maxmemory_on_delete(call->session, call->command);
     }
+    if (call->failed) {
+        symptoms_on_error(call, call->command);
+    }
     audit_end(call);
     command_stats_add(clients, call->command, us, call->failed);
     latency_monitor_add(clients, call->command, us);
@@ -565,6 +593,7 @@ void dispatch_on_done(struct call *call)
         call->account->unreported[USAGE_RUN_US] += us;
         call->account->unreported[USAGE_QUEUED_US] += call->timing.queued_us;
         report_if_small(call);
+        symptoms_on_done(call, &duration);
     }
     slowlog_add(call, &duration);
     if (call->monitor_line != NULL) {

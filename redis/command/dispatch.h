@@ -32,6 +32,12 @@ void dispatch_run_at_once(struct invocation *in);
 /* Answer a request that has no call with the reply that is already in in->reply. If in->command is
  * set, that command counts as rejected. Return BLOCK_NONE. */
 enum session_block dispatch_reply(struct invocation *in);
+/* Return true if queue-max-time-ms applies to `command` outside MULTI: it accesses data, and does
+ * not change the state of its connection, as WATCH does. */
+bool dispatch_may_refuse(const struct command *command);
+/* Write the error for a request that has waited for queue-max-time-ms to in->reply, and count it.
+ */
+void dispatch_refuse_overdue(struct invocation *in);
 
 /* Two parts of dispatch_run, for the commands that EXEC runs in its transaction. */
 

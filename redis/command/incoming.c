@@ -71,6 +71,35 @@ static enum session_block refuse_connection(struct invocation *in, const char *e
     return BLOCK_NONE;
 }
 
+/* Return true if queue-max-time-ms is on, and applies to a checked request. */
+static bool has_wait_limit(const struct invocation *in)
+{
+    if (in->clients->options->queue_max_time_ms == 0) {
+        return false;
+    }
+    if (in->session->multi == NULL) {
+        return dispatch_may_refuse(in->command);
+    }
+    return in->command->in_multi == IN_MULTI_EXEC && multi_may_refuse(in);
+}
+
+/* Run or queue a checked request, whose words are `argv`, or return why it must wait. */
+static enum session_block run(struct invocation *in, const struct bytes *argv, uint32_t argc)
+{
+    if (in->session->multi == NULL || in->command->in_multi == IN_MULTI_RUNS) {
+        return dispatch_run(in, argv, argc);
+    }
+    if (in->command->in_multi == IN_MULTI_EXEC) {
+        return multi_begin_exec(in);
+    }
+    /* Any other hold is left to EXEC. */
+    if (in->must_hold && maxmemory_must_wait(in->session)) {
+        return dispatch_wait_reason(in);
+    }
+    multi_add(in);
+    return dispatch_reply(in);
+}
+
 enum session_block incoming_execute(struct session *session, const struct bytes *argv,
                                     uint32_t argc)
 {
@@ -111,16 +140,14 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
         reply_error(&in.reply, ERROR_OVERLOADED);
         return reject(&in, rule);
     }
-    if (session->multi == NULL || rule == IN_MULTI_RUNS) {
-        return dispatch_run(&in, argv, argc);
+    bool is_limited = has_wait_limit(&in);
+    if (is_limited && admission_is_overdue(session, session->input.arrived_ns)) {
+        dispatch_refuse_overdue(&in);
+        return reject(&in, rule);
     }
-    if (rule == IN_MULTI_EXEC) {
-        return multi_begin_exec(&in);
+    enum session_block block = run(&in, argv, argc);
+    if (is_limited && block == BLOCK_ADMISSION) {
+        admission_wake_when_overdue(session);
     }
-    /* Any other hold is left to EXEC. */
-    if (in.must_hold && maxmemory_must_wait(session)) {
-        return dispatch_wait_reason(&in);
-    }
-    multi_add(&in);
-    return dispatch_reply(&in);
+    return block;
 }

@@ -15,6 +15,7 @@
 #include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/pipeline.h"
+#include "redis/session/symptoms.h"
 #include "redis/types/connection.h"
 #include "ring/slot.h"
 
@@ -369,6 +370,9 @@ static void on_committed(struct call *call, const struct bytes *results)
             multi_queue_set_results(multi, *results, call->output);
         }
     }
+    if (call->failed) {
+        symptoms_on_error(call, call->command);
+    }
     call->command = NULL; /* EXEC is counted when it replies. */
     call_finish(call);
 }
@@ -512,6 +516,24 @@ static void stream(struct invocation *in, const struct consistency_options *cons
 }
 
 /* ---- EXEC: the start ---- */
+
+bool multi_may_refuse(const struct invocation *in)
+{
+    struct cursor cursor = cursor_of(in);
+    bool has_data = false;
+
+    if (in->session->multi->failed) {
+        return false;
+    }
+    while (cursor_next(&cursor)) {
+        if (dispatch_may_refuse(cursor.in.command)) {
+            has_data = true;
+        } else if (!fits_stream(&cursor)) {
+            return false;
+        }
+    }
+    return has_data;
+}
 
 enum session_block multi_begin_exec(struct invocation *in)
 {

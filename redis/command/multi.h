@@ -23,6 +23,9 @@ struct invocation;
 /* Queue a checked request, and write QUEUED or an error to in->reply. Every error but that of WATCH
  * makes EXEC abort. */
 void multi_add(struct invocation *in);
+/* Return true if queue-max-time-ms applies to a checked EXEC: its queue accesses data, and does not
+ * change the state of the connection, as SELECT does. */
+bool multi_may_refuse(const struct invocation *in);
 /* Run a checked EXEC, or return why it must wait. If the queue cannot run, abort it. */
 enum session_block multi_begin_exec(struct invocation *in);
 /* Continue the session's EXEC, whose request `in` has been parsed again, or return why it must go

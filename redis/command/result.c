@@ -240,6 +240,7 @@ void result_reply(struct call *call, const struct program_result *result)
     struct bytes text = result->reply;
 
     record_effects(call, result->effects);
+    call->has_script_reply = call->command != NULL && call->command->traits.transaction.script;
     call->value_bytes = MAX(call->value_bytes, (uint64_t)text.size);
     if (text.data[0] == '-' && text.size > strlen("-\r\n")) {
         struct reply reply = call_reply(call);

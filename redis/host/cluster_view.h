@@ -102,10 +102,12 @@ struct view_member {
     bool has_health;   /* The member is live and has sent a report, which version 2.1 does not. */
     bool disk_is_slow; /* A disk operation has just taken a good part of the request timeout. */
     bool disk_is_too_slow; /* That has lasted for some seconds, as when the disk hangs. */
+    bool disk_hangs;       /* It is too slow, and its operations outlast the request timeout. */
     bool is_withdrawn;     /* The member has given up its clients, because of its disk or a stop. */
     bool stops_soon;       /* It has announced its stop, and is a full replica until then. */
     bool is_at_max_clients;
     bool has_corrupt_file;
+    uint32_t symptoms; /* Of another member: see redis/session/symptoms.h. */
     uint16_t unreached_count;
     const uint16_t *unreached; /* The indexes of the members to which it has no live link. */
     uint16_t heard_count;
@@ -163,6 +165,7 @@ struct cluster_view {
     } identity;
     enum disk_space disk_space; /* The level of free space on this node's disk. */
     bool is_write_stalled;      /* Some or all writes are refused, because compaction is behind. */
+    bool is_commit_queue_full;  /* All writes are refused, because the disk does not keep up. */
     unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */
     unsigned partitions_count;     /* Partitions of which this node is a replica. */
     unsigned partitions_reachable; /* Local partitions that have a live quorum. */

@@ -4,7 +4,6 @@
 #include "redis/acl/catalog.h"
 #include "redis/info/format.h"
 #include "redis/info/reachability.h"
-#include "redis/session/admission.h"
 #include "redis/session/login.h"
 #include "ring/membership/change_request.h"
 #include "ring/membership/change_target.h"
@@ -49,6 +48,8 @@ static const struct {
     [ALERT_UDP_BLOCKED] = {"udp_blocked", "udp"},
     [ALERT_WRONG_SECRET] = {"wrong_secret", "secret"},
     [ALERT_MAX_CLIENTS] = {"max_clients", "clients"},
+    [ALERT_REQUESTS_FAILING] = {"requests_failing", "failing"},
+    [ALERT_REQUESTS_STALLED] = {"requests_stalled", "stalled"},
 };
 
 /* The list of alerts under construction. */
@@ -431,11 +432,78 @@ static void check_backup(struct collector *to)
     }
 }
 
-static void check_overload(struct collector *to)
+uint32_t alerts_symptoms_of(const struct clients *clients, const struct view_member *member)
 {
-    if (admission_has_shed_recently(to->clients)) {
+    return member->self ? symptoms_at(clients, clients->now.ns) : member->symptoms;
+}
+
+enum alert_kind alerts_kind_of_symptom(enum symptom symptom)
+{
+    static const enum alert_kind BY_CLASS[SYMPTOM_CLASSES_COUNT] = {
+        [SYMPTOM_CLASS_FAILING] = ALERT_REQUESTS_FAILING,
+        [SYMPTOM_CLASS_STALLED] = ALERT_REQUESTS_STALLED,
+        [SYMPTOM_CLASS_OVERLOADED] = ALERT_OVERLOAD,
+    };
+
+    return BY_CLASS[symptom_class_of(symptom)];
+}
+
+/* Return the symptoms of `set` that belong to an alert of `kind` as a list, or NULL if none does.
+ */
+static const char *describe_symptoms(struct arena *arena, uint32_t set, enum alert_kind kind)
+{
+    static const char *const TEXTS[SYMPTOMS_COUNT] = {
+        [SYMPTOM_TRYAGAIN] = "-TRYAGAIN (replicas or keys were not available in time)",
+        [SYMPTOM_UNCERTAIN] = "-UNCERTAIN (replicas did not acknowledge in time)",
+        [SYMPTOM_BUSY] = "-BUSY (a queue or the memory of clients is full, or writes are stalled)",
+        [SYMPTOM_MISCONF] = "-MISCONF (disks are full)",
+        [SYMPTOM_LOADING] = "-LOADING (it was not serving)",
+        [SYMPTOM_CLUSTERDOWN] = "-CLUSTERDOWN (it had no slot map)",
+        [SYMPTOM_OOM] = "-OOM (the data has reached maxmemory)",
+        [SYMPTOM_NO_CONNECTION] = "refused connections (it had max-clients)",
+        [SYMPTOM_PAUSED] = "CLIENT PAUSE (end it with CLIENT UNPAUSE)",
+        [SYMPTOM_EVICTION] = "eviction that is behind (write less, or raise maxmemory)",
+        [SYMPTOM_PUBLISHING] = "links that take no more published messages (check the network)",
+        [SYMPTOM_EVENT_LOOP] = "a blocked event loop (see its SLOWLOG, CPU and swap)",
+        [SYMPTOM_QUEUEING] = "kept requests in queues for longer than request-timeout-ms",
+        [SYMPTOM_SHEDDING] = "shed requests",
+    };
+    const char *list = NULL;
+
+    for (enum symptom symptom = 0; symptom < SYMPTOMS_COUNT; symptom++) {
+        if ((set >> symptom & 1) != 0 && alerts_kind_of_symptom(symptom) == kind) {
+            list = list == NULL ? TEXTS[symptom]
+                                : arena_printf(arena, "%s and %s", list, TEXTS[symptom]);
+        }
+    }
+    return list;
+}
+
+/* The symptoms come first, and the alerts after them name the causes that are known. */
+static void check_symptoms(struct collector *to, const struct view_member *member)
+{
+    uint32_t set = alerts_symptoms_of(to->clients, member);
+    const char *failures = describe_symptoms(to->arena, set, ALERT_REQUESTS_FAILING);
+    const char *holds = describe_symptoms(to->arena, set, ALERT_REQUESTS_STALLED);
+    const char *waits = describe_symptoms(to->arena, set, ALERT_OVERLOAD);
+
+    if (failures != NULL) {
+        add(to, ALERT_REQUESTS_FAILING,
+            arena_printf(to->arena, "%s has just failed requests, with %s", member->name,
+                         failures));
+    }
+    if (holds != NULL) {
+        add(to, ALERT_REQUESTS_STALLED,
+            arena_printf(to->arena, "%s has just kept requests waiting, because of %s",
+                         member->name, holds));
+    }
+    if (waits != NULL) {
         add(to, ALERT_OVERLOAD,
-            "this node has shed requests in the last minute: reduce the load, or add nodes");
+            arena_printf(to->arena,
+                         "%s has just %s: reduce the load, or add nodes; clients that retry on a "
+                         "shared connection recover only if queue-max-time-ms is well below their "
+                         "timeout",
+                         member->name, waits));
     }
 }
 
@@ -694,6 +762,9 @@ const struct alert *alerts_list(struct clients *clients)
     struct collector to = {clients, clients_view(clients), &clients->arena, .tail = &first};
 
     to.reachability = reachability_examine(to.view, to.arena);
+    for (unsigned i = 0; i < to.view->members_count; i++) {
+        check_symptoms(&to, &to.view->members[i]);
+    }
     check_quorum(&to);
     check_split(&to);
     check_local_data(&to);
@@ -705,7 +776,6 @@ const struct alert *alerts_list(struct clients *clients)
     check_links(&to);
     check_certificate(&to);
     check_backup(&to);
-    check_overload(&to);
     return first;
 }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "redis/session/env.h"
+#include "redis/session/symptoms.h"
 
 /* The numbers are on the wire (redis/activity/report.h), so a new kind comes last. */
 enum alert_kind {
@@ -38,6 +39,8 @@ enum alert_kind {
     ALERT_UDP_BLOCKED,
     ALERT_WRONG_SECRET,
     ALERT_MAX_CLIENTS,
+    ALERT_REQUESTS_FAILING,
+    ALERT_REQUESTS_STALLED,
     ALERT_KINDS_COUNT,
 };
 
@@ -50,6 +53,10 @@ struct alert {
 /* Return the current alerts as a list, or NULL if there are none. The list lives in the arena of
  * `clients`. */
 const struct alert *alerts_list(struct clients *clients);
+/* Return the set of symptoms (redis/session/symptoms.h) of a member of the view. */
+uint32_t alerts_symptoms_of(const struct clients *clients, const struct view_member *member);
+/* Return the kind of the alert that reports `symptom`. */
+enum alert_kind alerts_kind_of_symptom(enum symptom symptom);
 /* Return how many alerts of `list` have this kind; ALERT_KINDS_COUNT counts all of them. */
 unsigned alerts_count(const struct alert *list, enum alert_kind kind);
 /* Return a live member whose configuration differs from this node's in common option number `index`

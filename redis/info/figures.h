@@ -236,6 +236,9 @@
         "The bytes per second to which RocksDB limits writes, or 0 without a stall.") \
     SAMPLED(write_stalled, view->is_write_stalled, GAUGE, NONE, "ringfort_storage_write_stalled", \
         "1 while writes are delayed or stopped because compaction is behind.") \
+    SAMPLED(commit_queue_full, view->is_commit_queue_full, GAUGE, NONE, \
+        "ringfort_commit_queue_full", \
+        "1 while writes are refused because too many wait for the disk.") \
     SAMPLED(compaction_debt_bytes, shell->storage.compaction_debt_bytes, GAUGE, NONE, \
         "ringfort_compaction_debt_bytes", \
         "RocksDB's estimate of the data that compaction has yet to rewrite.") \

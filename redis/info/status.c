@@ -206,7 +206,7 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
 }
 
 /* Return the number of partitions that have enough live replicas for a write, but not enough that
- * would acknowledge it promptly, because their disks hang or are too slow. */
+ * could acknowledge it in time, because their disks hang. */
 static unsigned count_stalled(const struct clients *clients, const struct cluster_view *view)
 {
     bool waits_for_sync = clients->options->sync == SYNC_ALWAYS;
@@ -219,7 +219,7 @@ static unsigned count_stalled(const struct clients *clients, const struct cluste
         for (unsigned i = 0; i < replicas->count; i++) {
             const struct view_member *member = &view->members[replicas->members[i]];
             live += member->live;
-            hung += member->disk_is_too_slow && (waits_for_sync || member->is_withdrawn);
+            hung += member->disk_hangs && (waits_for_sync || member->is_withdrawn);
         }
         if (hung > 0) {
             configuration_quorums(view->agreed, replicas, &r, &w);
@@ -251,6 +251,16 @@ static const char *verdict_of(struct clients *clients, const struct figures *fig
         return arena_printf(
             arena, "stalled; %s, but %u of %llu partitions have too few prompt disks for a quorum",
             reach, stalled, (ull)figures->cluster_partitions);
+    }
+    unsigned failing_count = alerts_count(figures->alert_list, ALERT_REQUESTS_FAILING);
+    if (failing_count > 0) {
+        return arena_printf(arena, "failing; %s, but requests fail at %u of them", reach,
+                            failing_count);
+    }
+    unsigned holding_count = alerts_count(figures->alert_list, ALERT_REQUESTS_STALLED);
+    if (holding_count > 0) {
+        return arena_printf(arena, "stalled; %s, but requests wait too long at %u of them", reach,
+                            holding_count);
     }
     const char *state = "healthy";
     if (figures->partitions_under_replicated > 0) {
@@ -665,6 +675,27 @@ static void put_json_report(const struct cluster_view *view, const struct view_m
     json_end_array(out);
 }
 
+/* Append the kinds of the alerts that report the symptoms of a member, if it has any. */
+static void put_json_symptoms(const struct clients *clients, const struct view_member *member,
+                              struct buf *out)
+{
+    uint32_t set = alerts_symptoms_of(clients, member);
+    bool is_listed[ALERT_KINDS_COUNT] = {false};
+
+    if (set == 0) {
+        return;
+    }
+    json_begin_array(out, "symptoms");
+    for (enum symptom symptom = 0; symptom < SYMPTOMS_COUNT; symptom++) {
+        enum alert_kind kind = alerts_kind_of_symptom(symptom);
+        if ((set >> symptom & 1) != 0 && !is_listed[kind]) {
+            is_listed[kind] = true;
+            json_put_text(out, NULL, alerts_kind_name(kind));
+        }
+    }
+    json_end_array(out);
+}
+
 struct member_load {
     uint32_t partitions, primaries, incoming;
 };
@@ -701,6 +732,7 @@ static void put_json_member(struct clients *clients, struct buf *out,
     json_put_optional(out, "disk_free_bytes", member->disk_free_bytes, UINT64_MAX);
     json_put_text(out, "version", member->version);
     put_json_report(clients_view(clients), member, out);
+    put_json_symptoms(clients, member, out);
     json_end_object(out);
 }
 

@@ -70,15 +70,25 @@ void admission_free(struct clients *clients)
     mem_free(clients->admission);
 }
 
+static void on_overdue(void *context, struct timer *timer)
+{
+    (void)timer;
+    session_enqueue(context, SESSIONS_READY);
+}
+
 void admission_attach(struct session *session)
 {
     list_init(&session->admission.link);
+    session->admission.overdue = (struct timer){.fire = on_overdue, .context = session};
 }
 
 void admission_detach(struct session *session)
 {
     struct session_admission *own = &session->admission;
 
+    if (timer_at_ns(&own->overdue) != UINT64_MAX) {
+        timer_cancel(session->clients->timers, &own->overdue);
+    }
     if (!list_empty(&own->link)) {
         list_remove(&own->link);
         if (!own->is_postponed) {
@@ -384,6 +394,54 @@ bool admission_try(const struct invocation *in, bool is_regional)
     return false;
 }
 
+/* ---- The limit on the wait ---- */
+
+uint64_t admission_waiting_since_ns(const struct session *session, uint64_t arrived_ns)
+{
+    if (session == NULL) {
+        return arrived_ns;
+    }
+    if (session->input.behind_ns != 0) {
+        arrived_ns = MIN(arrived_ns, session->input.behind_ns);
+    }
+    uint64_t own_wait_ns = MAX(session->unblocked_ns, session->admission.released_ns);
+    uint64_t hold_ns = MAX(session->backlog.reported_ns, session->input.held_ns);
+    return MAX(arrived_ns, MAX(own_wait_ns, hold_ns));
+}
+
+static uint64_t overdue_ns(const struct session *session, uint64_t arrived_ns)
+{
+    uint32_t limit_ms = session->clients->options->queue_max_time_ms;
+
+    return limit_ms == 0 ? UINT64_MAX
+                         : admission_waiting_since_ns(session, arrived_ns) + limit_ms * NS_PER_MS;
+}
+
+bool admission_is_overdue(const struct session *session, uint64_t arrived_ns)
+{
+    return session->clients->now.ns >= overdue_ns(session, arrived_ns);
+}
+
+void admission_wake_when_overdue(struct session *session)
+{
+    timer_set(session->clients->timers, &session->admission.overdue,
+              overdue_ns(session, session->input.arrived_ns));
+}
+
+bool admission_awaits_capacity(const struct session *session)
+{
+    const struct session_admission *own = &session->admission;
+
+    if (list_empty(&own->link)) {
+        return false;
+    }
+    if (own->queue == QUEUE_ANY) {
+        return token_ns(own->account) == 0;
+    }
+    return own->queue % QUEUE_KINDS != QUEUE_LARGE ||
+           inflight_link_waits(session->clients, own->queue >= QUEUE_KINDS) == 0;
+}
+
 /* ---- Shedding ---- */
 
 static uint64_t timeout_ns(const struct clients *clients)
@@ -555,9 +613,9 @@ static struct session *shed_next(struct clients *clients, struct admission_queue
     return session != NULL && has_left(queue, session) ? shed(queue, session) : NULL;
 }
 
-bool admission_has_shed_recently(const struct clients *clients)
+bool admission_has_shed_recently(const struct clients *clients, uint64_t now_ns)
 {
-    return clients->now.ns < clients->admission->alert_until_ns;
+    return now_ns < clients->admission->alert_until_ns;
 }
 
 /* ---- Serving the queues ---- */
@@ -681,6 +739,15 @@ void admission_on_options_changed(struct clients *clients)
     uint32_t window = MAX(admission->window, (uint32_t)WINDOW_MIN);
 
     admission->window = MIN(window, clients->options->admitted_requests_max);
+    if (clients->options->queue_max_time_ms == 0) {
+        return;
+    }
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->block == BLOCK_ADMISSION) {
+            session_enqueue(session, SESSIONS_READY); /* It keeps its place unless it is overdue. */
+        }
+    }
 }
 
 bool admission_has_spare(const struct call *call)

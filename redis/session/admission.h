@@ -26,6 +26,11 @@
  * client that has given up are not started. While clients still give up,
  * the window shrinks to the number of operations that end in half of those clients' timeout.
  *
+ * **The limit on the wait.** A client that retries on a shared connection looks like a pipeline, so
+ * shedding cannot end its overload. With queue-max-time-ms, a command on data is refused on any
+ * connection once it has waited that long. That includes the time behind the connection's earlier
+ * commands, because the client's timeout runs there too.
+ *
  * **Turns.** The order of admission is not enough, because a request also waits behind the admitted
  * ones: in the event loop, at the replicas and at their disks. So while another user is active
  * anywhere in the cluster (account.h), a user works in turns of user-turn-us:
@@ -49,6 +54,7 @@
 
 #include "base/base.h"
 #include "base/list.h"
+#include "base/timers.h"
 #include "redis/session/overload.h"
 
 struct account;
@@ -120,6 +126,7 @@ struct session_admission {
     bool has_pipelined; /* The client has ever sent more before a command on data had ended. */
     bool gave_up;       /* The client waited for a reply, and then closed the connection. */
     enum admission_verdict verdict;
+    struct timer overdue; /* Makes the session ready when its request reaches queue-max-time-ms. */
     struct admission_ticket ticket; /* For the call of the request that was just admitted. */
 };
 
@@ -129,7 +136,7 @@ struct admission *admission_new(struct clients *clients);
 void admission_free(struct clients *clients);
 /* Initialize session->admission. */
 void admission_attach(struct session *session);
-/* Remove the session from its queue, if it is in one. */
+/* End the wait of the session's current request, if it waits. */
 void admission_detach(struct session *session);
 /* Record that the client has closed or reset its connection, `silent_ns` after its last input. */
 void admission_on_end(struct session *session, uint64_t silent_ns);
@@ -147,6 +154,17 @@ void admission_on_request(struct session *session);
 
 /* Return true if the request may start. Otherwise queue its session and return false. */
 bool admission_try(const struct invocation *in, bool is_regional);
+/* Return the monotonic time since which a request that was read at `arrived_ns` has waited for this
+ * node. That leaves out its waits behind a blocking command, for its user's limit, for its client
+ * to read, and during a pause. `session` is NULL if the connection has closed. */
+uint64_t admission_waiting_since_ns(const struct session *session, uint64_t arrived_ns);
+/* Return true if such a request has waited for queue-max-time-ms, and that option is on. */
+bool admission_is_overdue(const struct session *session, uint64_t arrived_ns);
+/* Make the session ready when its current request, which is blocked, will be overdue. */
+void admission_wake_when_overdue(struct session *session);
+/* Return true if the session is queued because the node is busy, and neither for its user's limit
+ * nor behind the uploads of large requests. */
+bool admission_awaits_capacity(const struct session *session);
 /* Move the session's ticket, which must have `turns`, to its new call. */
 void admission_on_call(struct call *call);
 /* End a ticket that has `turns`, because its call causes no more work. */
@@ -166,7 +184,7 @@ uint64_t admission_next_ns(const struct clients *clients);
 struct session *admission_next(struct clients *clients);
 /* Adapt the window to an operation that has ended after `elapsed_ms`, with any outcome. */
 void admission_on_result(struct clients *clients, uint32_t elapsed_ms);
-/* Fit the window to admitted-requests-max, which may have changed. */
+/* Apply admitted-requests-max and queue-max-time-ms, which may have changed. */
 void admission_on_options_changed(struct clients *clients);
 
 /* Return true if a multi-key command may start extra operations: the node has spare time or no
@@ -178,7 +196,8 @@ bool admission_has_spare(const struct call *call);
 uint32_t admission_stalled_count(const struct clients *clients);
 /* Return the current window, in operations. */
 uint32_t admission_window(const struct clients *clients);
-/* Return true if an overloaded queue has refused or dropped a request in the last minute. */
-bool admission_has_shed_recently(const struct clients *clients);
+/* Return true if an overloaded queue has refused or dropped a request in the minute before the
+ * monotonic time `now_ns`. */
+bool admission_has_shed_recently(const struct clients *clients, uint64_t now_ns);
 /* Return the number of queued sessions. */
 uint32_t admission_queued_count(const struct clients *clients);

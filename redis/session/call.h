@@ -38,18 +38,19 @@ struct call {
     bool exclusive;                /* No other call of the session runs at the same time. */
     bool silent;                   /* CLIENT REPLY discards the reply. */
     bool done, failed;             /* The reply is complete; the reply has an error. */
-    bool timed_out;       /* This call, or the one before it on its key, found no quorum in time. */
-    bool lacks_memory;    /* call_claim has failed. */
-    bool is_fetching;     /* call_await_fetch has given it room. */
-    bool awaits_turn;     /* See call_await_turn. */
-    bool fetches_omitted; /* The handler repeats a read that omits its value. */
-    bool adds_data;       /* maxmemory.c */
-    uint8_t fallbacks;    /* The most fallback acknowledgements among its writes. */
-    uint32_t pending;     /* Operations in flight. */
-    uint64_t value_bytes; /* The largest value that the call has read or written. */
-    uint64_t kept_bytes;  /* Values that the handler keeps for the reply; see call_keep_bytes. */
-    uint64_t fetch_bytes; /* See call_await_fetch. */
-    uint64_t request_bytes;     /* See call_count_request. */
+    bool timed_out; /* This call, or the one before it on its key, found no quorum in time. */
+    bool has_script_reply;  /* result.c: a script has chosen the reply, which can be any error. */
+    bool lacks_memory;      /* call_claim has failed. */
+    bool is_fetching;       /* call_await_fetch has given it room. */
+    bool awaits_turn;       /* See call_await_turn. */
+    bool fetches_omitted;   /* The handler repeats a read that omits its value. */
+    bool adds_data;         /* maxmemory.c */
+    uint8_t fallbacks;      /* The most fallback acknowledgements among its writes. */
+    uint32_t pending;       /* Operations in flight. */
+    uint64_t value_bytes;   /* The largest value that the call has read or written. */
+    uint64_t kept_bytes;    /* Values that the handler keeps for the reply; see call_keep_bytes. */
+    uint64_t fetch_bytes;   /* See call_await_fetch. */
+    uint64_t request_bytes; /* See call_count_request. */
     struct budget_claim claim;  /* See call_claim. */
     const char *exceeded_limit; /* The name of a limit that the reply would exceed, or NULL. */
     struct cutoff cutoff;       /* Begins as that of the session, which it outlives. */

@@ -162,6 +162,7 @@ struct clients {
     struct inflight *inflight;
     struct admission *admission;
     struct calls *calls;
+    struct symptoms *symptoms;
     struct coalesce_group *open_group; /* operation.c: the group that is collecting, or NULL. */
 
     /* Modules in redis/pubsub/, redis/discovery/ and redis/tracking/. */

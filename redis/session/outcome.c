@@ -36,8 +36,7 @@ static const char *const ERRORS[OUTCOME_END] = {
     /* Clients would send the script to the next node after TRYAGAIN. */
     [OUTCOME_SCRIPT_LOST] = "ERR the node that was running the script has failed, so the script is "
                             "not run again; nothing was applied",
-    [OUTCOME_CLIENT_LEFT] = "TRYAGAIN the client has closed its side of the connection, and the "
-                            "command has waited too long since; nothing was applied",
+    [OUTCOME_CLIENT_LEFT] = ERROR_CLIENT_LEFT,
 };
 
 /* What is known about a failure. An operation has counted the replicas of its slot, while a

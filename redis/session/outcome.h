@@ -6,6 +6,10 @@
 
 #include "redis/session/env.h"
 
+#define ERROR_CLIENT_LEFT                                                                          \
+    "TRYAGAIN the client has closed its side of the connection, and the command has waited too "   \
+    "long since; nothing was applied"
+
 /* Return true if the operation succeeded. Otherwise write the error to `reply` and return false.
  * `is_write` tells whether the operation may have changed data. The `value` of OUTCOME_BLOCKED
  * is its error, if the result has passed through operation_complete. */

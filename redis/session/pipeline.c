@@ -13,7 +13,10 @@
 #include "redis/session/operation.h"
 #include "redis/session/output.h"
 #include "redis/session/session.h"
+#include "redis/session/symptoms.h"
 #include "redis/types/data.h"
+
+#include <string.h>
 
 enum {
     RETAINED_BYTES = 4096, /* Memory that an empty input buffer keeps. */
@@ -23,27 +26,42 @@ enum {
     GIVE_UP_NS = NS_PER_SECOND,
     WITH_WORDS_MAX = 20, /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
-    RECEIVE_WAIT_TIMES = 2, /* Of txn-max-time-ms: a request is received, and then it runs. */
+    RECEIVE_WAIT_TIMES = 2,      /* Of txn-max-time-ms: a request is received, and then it runs. */
+    ARRIVALS_PER_WAIT = 4,       /* Arrival times are accurate to this part of queue-max-time-ms. */
+    FULL_READ_BYTES = 16 * 1024, /* A TLS record. A shorter read has emptied the socket. */
 };
 
 /* ---- Arrival times ---- */
 
-/* Drop the oldest arrival if `offset` is beyond it. */
+/* Drop the arrivals that end before `offset`, except for the latest. */
 static void advance_arrivals(struct session_input *input, uint64_t offset)
 {
-    if (offset > input->arrivals[0].end) {
-        input->arrivals[0] = input->arrivals[1];
+    while (input->arrivals_count > 1 && offset > input->arrivals[0].end) {
+        input->arrivals_count--;
+        memmove(input->arrivals, input->arrivals + 1,
+                input->arrivals_count * sizeof(input->arrivals[0]));
     }
 }
 
-/* Only two times are kept. While the oldest bytes wait, all later bytes get the time of the latest
- * read, so a request's waiting time is never overestimated. */
-static void record_arrival(struct session_input *input, size_t size, uint64_t now_ns)
+/* Only a few times are kept, and only two without queue-max-time-ms. The bytes of a read whose time
+ * is dropped get that of a later read, so a request's waiting time is never overestimated. */
+static void record_arrival(struct session *session, size_t size)
 {
+    struct session_input *input = &session->input;
+    uint64_t now_ns = session->clients->now.ns;
+    uint64_t step_ns = session->clients->options->queue_max_time_ms * NS_PER_MS / ARRIVALS_PER_WAIT;
+
+    if (input->consumed == input->received) {
+        input->arrivals_count = 0;
+    }
     advance_arrivals(input, input->consumed + 1);
+    unsigned count = input->arrivals_count;
+    if (count == SESSION_ARRIVALS_MAX ||
+        (count >= 2 && (step_ns == 0 || now_ns < input->arrivals[count - 2].ns + step_ns))) {
+        input->arrivals_count--;
+    }
     input->received += size;
-    input->arrivals[1] = (struct arrival){input->received, now_ns};
-    advance_arrivals(input, input->consumed + 1);
+    input->arrivals[input->arrivals_count++] = (struct arrival){input->received, now_ns};
 }
 
 /* ---- Parsing ---- */
@@ -108,8 +126,16 @@ static bool execute(struct session *session, size_t before, size_t size, size_t 
     input->request_size = size;
     input->has_more = after > 0;
     input->is_alone = before == 0 && after == 0;
+    if (input->last_block == BLOCK_PAUSE || input->last_block == BLOCK_START ||
+        input->last_block == BLOCK_LOGIN) {
+        input->held_ns = clients->now.ns;
+    }
     session->block = clients->hooks.execute(session, clients->args.items, clients->args.count);
     input->request_size = 0;
+    if (session->block != input->last_block) {
+        input->last_block = session->block;
+        input->blocked_ns = clients->now.ns;
+    }
     if (session->block != BLOCK_NONE) {
         input->consumed = input->request_start;
         return false;
@@ -137,6 +163,7 @@ static size_t skip_refused(struct session *session, struct bytes bytes)
         input->is_refused = false;
         input->consumed = input->received - (bytes.size - used);
         reply_error(&reply, ERROR_NO_MEMORY);
+        symptoms_note(session->clients, SYMPTOM_BUSY);
         call_finish(call);
     }
     return used;
@@ -186,15 +213,25 @@ static void parse_buffered(struct session *session)
 {
     struct session_input *input = &session->input;
     struct bytes bytes = buf_bytes(&input->buf);
-    size_t consumed = parse(session, bytes);
 
-    if (input->lent == NULL) {
-        buf_consume(&input->buf, consumed);
-    } else { /* The request has taken the buffer, so the rest is copied to a new one. */
+    if (input->parsed_size > 0) {
+        bytes = (struct bytes){bytes.data + input->parsed_size, bytes.size - input->parsed_size};
+    }
+    size_t consumed = parse(session, bytes);
+    size_t rest_size = bytes.size - consumed;
+
+    input->parsed_size += consumed;
+    if (input->lent != NULL) { /* The request has taken the buffer, so the rest needs a new one. */
         ASSERT(input->buf.size == 0);
-        buf_put(&input->buf, bytes.data + consumed, bytes.size - consumed);
+        buf_put(&input->buf, bytes.data + consumed, rest_size);
         refbuf_release(input->lent);
         input->lent = NULL;
+        input->parsed_size = 0;
+    } else if (session->block == BLOCK_NONE || input->parsed_size >= rest_size ||
+               rest_size <= SESSION_BACKLOG_BYTES) {
+        /* A long backlog is not moved for each request that is admitted. */
+        buf_consume(&input->buf, input->parsed_size);
+        input->parsed_size = 0;
     }
     if (input->buf.size == 0) {
         buf_clear_shrink(&input->buf, RETAINED_BYTES);
@@ -391,11 +428,43 @@ void pipeline_publish_earlier(const struct call *call)
 
 /* ---- Running a session ---- */
 
+/* Return true if a blocked session must stop reading. With queue-max-time-ms it reads further
+ * ahead, because only a request that has been read has a time of arrival. */
+static bool is_backed_up(const struct session *session)
+{
+    const struct clients *clients = session->clients;
+    size_t size = session->input.buf.size - session->input.parsed_size;
+
+    if (session->block == BLOCK_NONE) {
+        return false;
+    }
+    if (clients->options->queue_max_time_ms != 0) {
+        return size > MAX(sessions_output_limit(clients), (uint64_t)SESSION_BACKLOG_BYTES);
+    }
+    return session->block == BLOCK_FULL || size > SESSION_BACKLOG_BYTES;
+}
+
+/* Most of a long backlog waits in the socket and in the client, and looks new when it is read. Its
+ * requests are therefore taken to wait from the time at which reading first stopped, until the node
+ * has caught up. `read_size` is that of the read which has just been parsed, or 0. */
+static void track_backlog(struct session *session, size_t read_size)
+{
+    struct session_input *input = &session->input;
+
+    if (input->behind_ns == 0) {
+        if (is_backed_up(session)) {
+            input->behind_ns = session->clients->now.ns;
+        }
+    } else if (session->block == BLOCK_NONE &&
+               (input->buf.size == 0 || (read_size > 0 && read_size < FULL_READ_BYTES))) {
+        input->behind_ns = 0;
+    }
+}
+
 /* Arrange for a session that has stopped parsing to continue, and apply back-pressure. */
 static void schedule(struct session *session)
 {
     enum session_block block = session->block;
-    bool is_backed_up = block != BLOCK_NONE && session->input.buf.size > SESSION_BACKLOG_BYTES;
 
     if (block == BLOCK_FULL && session->calls.count == 0 && session->backlog.unread_bytes == 0) {
         session_enqueue(session, SESSIONS_YIELDED); /* No other event would wake the session. */
@@ -404,7 +473,7 @@ static void schedule(struct session *session)
     } else if (block == BLOCK_EVICTION) {
         session_enqueue(session, SESSIONS_SLOWED);
     }
-    bool must_pause = block == BLOCK_FULL || is_backed_up || session->queued_bytes > 0;
+    bool must_pause = is_backed_up(session) || session->queued_bytes > 0;
     /* The socket of a blocked client is always read, so that a disconnection is noticed. */
     session_pause_reading(session, must_pause && session->wait.call == NULL);
     session_update_memory(session);
@@ -436,6 +505,7 @@ static void run(struct session *session, struct bytes bytes)
     if (session->input.buf.size > 0 && !session->closed && !session->input.is_refused) {
         check_input_memory(session);
     }
+    track_backlog(session, bytes.size);
     schedule(session);
 }
 
@@ -453,7 +523,7 @@ void pipeline_on_bytes(struct session *session, struct bytes bytes)
     clients->stats.reads++;
     session->input.read_ns = clients->now.ns;
     if (bytes.size > 0) {
-        record_arrival(&session->input, bytes.size, clients->now.ns);
+        record_arrival(session, bytes.size);
     }
     run(session, bytes);
 }
@@ -475,6 +545,7 @@ void pipeline_on_end(struct session *session)
         lifecycle_on_left(session, session->clients->now.ns, true /* wants_replies */);
     }
     admission_on_end(session, silent_ns(session));
+    symptoms_on_left(session);
     /* redis-server also closes a blocked or paused client. A delayed AUTH gives up its place in the
      * queue. */
     if (session->wait.call != NULL || session->block == BLOCK_PAUSE ||
@@ -490,6 +561,7 @@ void pipeline_on_closed(struct session *session)
 {
     if (!session->input.ended && !session->closing) {
         admission_on_end(session, silent_ns(session));
+        symptoms_on_left(session);
     }
     lifecycle_detach(session);
 }

@@ -22,6 +22,7 @@ enum {
     SESSION_NAME_MAX = 512,
     SESSION_INPUT_SLACK_BYTES = 64 << 20, /* What may arrive after a request of maximum size. */
     SESSION_BACKLOG_BYTES = 64 * 1024,    /* The most input that is buffered during a wait. */
+    SESSION_ARRIVALS_MAX = 8,
 };
 
 /* Queues of sessions that have work. A session is in at most one. */
@@ -43,12 +44,19 @@ struct arrival {
  * from the start of the stream. */
 struct session_input {
     struct resp_parser parser;
-    struct buf buf;             /* An incomplete or blocked request, and the bytes after it. */
-    struct refbuf *lent;        /* The former `buf` once the current request shares it. */
-    uint64_t received;          /* Offset of the end of the stream. */
-    uint64_t consumed;          /* Offset of the end of the last complete request. */
-    struct arrival arrivals[2]; /* The oldest unparsed bytes, and all bytes after those. */
-    uint64_t read_ns;           /* When bytes last arrived, or 0. */
+    struct buf buf;      /* An incomplete or blocked request, and the bytes after it. */
+    struct refbuf *lent; /* The former `buf` once the current request shares it. */
+    uint64_t received;   /* Offset of the end of the stream. */
+    uint64_t consumed;   /* Offset of the end of the last complete request. */
+    size_t parsed_size;  /* The beginning of `buf` that has been executed; 0 unless blocked. */
+    struct arrival arrivals[SESSION_ARRIVALS_MAX]; /* Of the unparsed bytes, oldest first. */
+    unsigned arrivals_count;
+    /* Since when the client has had more to send than the node would read, or 0. */
+    uint64_t behind_ns;
+    enum session_block last_block; /* The result of the last attempt to execute a request. */
+    uint64_t blocked_ns;           /* Since when the current request has had that result. */
+    uint64_t held_ns;   /* The end of the last wait for CLIENT PAUSE, the start or a login. */
+    uint64_t read_ns;   /* When bytes last arrived, or 0. */
     uint64_t waited_at; /* 1 + `consumed` when a request last timed out in SESSIONS_RECEIVING. */
     bool is_refused;    /* The current request is discarded, because memory is short. */
     bool ended;         /* The client has closed its side of the connection. */

@@ -9,6 +9,7 @@
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
+#include "redis/session/symptoms.h"
 #include "redis/tracking/tracking.h"
 #include "redis/types/connection.h"
 
@@ -107,6 +108,9 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
     }
     if (is_full || !login_user_has_slot(session, user)) {
         in->clients->stats.connections_rejected++;
+        if (is_full) {
+            symptoms_note(in->clients, SYMPTOM_NO_CONNECTION);
+        }
         reply_error(&in->reply, is_full ? LOGIN_FULL_ERROR : LOGIN_USER_FULL_ERROR);
         lifecycle_close_after_replies(session);
         return false;

@@ -68,6 +68,7 @@ static const struct limits {
     {"client-pipeline-max", "1024", 1, 1000000},
     {"requests-max", "100000", 1, 10000000},
     {"admitted-requests-max", "1024", 1, 10000000},
+    {"queue-max-time-ms", "0", 0, 3600000},
     {"user-turn-us", "100", 20, 1000000},
     {"transfer-chunk-keys", "2000", 1, 100000},
     {"siblings-max", "32", 1, 1024},

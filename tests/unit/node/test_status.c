@@ -206,6 +206,43 @@ START_TEST(the_verdict_counts_no_hung_disk_toward_a_quorum)
 }
 END_TEST
 
+START_TEST(slow_disks_that_still_form_quorums_do_not_stall_the_cluster)
+{
+    start(3);
+    for (unsigned i = N1; i <= N2; i++) {
+        cluster.hosts[i].sync_ns = 150 * NS_PER_MS;
+        cluster_watch_disk(&cluster, i, 60);
+    }
+    run_s(6);
+    expect_in(ask(N3, "SET key value"), "OK");
+    for (unsigned i = N1; i <= N3; i++) {
+        expect_in(ask(i, "RF.STATUS"), "verdict: needs attention;");
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+/* No alert knows the cause: the replicas answer every PING, but too late for a write. */
+START_TEST(every_member_reports_the_failures_of_one)
+{
+    start(3);
+    cluster.network_ns = 300 * NS_PER_MS;
+    for (unsigned i = 0; i < 2; i++) {
+        expect_in(ask(N2, "SET key value"), "UNCERTAIN");
+    }
+    cluster.network_ns = NS_PER_MS;
+    run_s(3);
+    for (unsigned i = N1; i <= N3; i++) {
+        expect_in(ask(i, "RF.STATUS"), "verdict: failing;");
+        expect_in(ask(i, "RF.STATUS"), "\nfailing: n2 has just failed requests, with -UNCERTAIN");
+        expect_in(ask(i, "RF.STATUS"), "\nready:yes\naccepts_traffic:yes\n");
+    }
+    run_s(15);
+    expect_healthy(N1);
+    cluster_release(&cluster);
+}
+END_TEST
+
 START_TEST(a_write_stall_holds_back_the_restart_of_another_member)
 {
     struct shell_stats stats = {.disk_free_bytes = 1ULL << 40, .storage.write_stopped = true};
@@ -262,5 +299,7 @@ UNIT_MAIN(a_scrub_finds_a_corrupt_block_of_the_metadata,
           every_member_plans_with_the_real_size_of_a_hash_tag,
           a_node_that_starts_beside_a_hung_disk_becomes_ready,
           the_verdict_counts_no_hung_disk_toward_a_quorum,
+          slow_disks_that_still_form_quorums_do_not_stall_the_cluster,
+          every_member_reports_the_failures_of_one,
           a_write_stall_holds_back_the_restart_of_another_member,
           a_handoff_that_waits_for_a_hung_disk_is_named)

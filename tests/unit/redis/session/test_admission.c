@@ -270,7 +270,142 @@ TEST(a_queued_client_that_half_closes_after_a_silence_gets_its_replies)
 }
 END_TEST
 
-UNIT_MAIN(a_full_window_admits_sessions_round_robin, config_set_narrows_and_widens_the_window,
+#define REFUSED "-" ERROR_OVERLOADED "\r\n"
+
+TEST(the_limit_on_the_wait_refuses_each_command_of_a_pipeline_in_its_time)
+{
+    struct fake *fake = full_node();
+
+    fake->options.queue_max_time_ms = 300;
+    for (unsigned i = 0; i < 3; i++) {
+        fake_send(fake, 2, "SET k v\r\n");
+        advance(fake, i < 2 ? 100 : 99);
+    }
+    for (unsigned i = 0; i < 3; i++) {
+        ck_assert_str_eq(fake_read(fake, 2), "");
+        advance(fake, 1);
+        ck_assert_str_eq(fake_read(fake, 2), REFUSED);
+        advance(fake, 99);
+    }
+    fake_answer_all(fake);
+    fake->later = false;
+    expect_of(fake, 2, "GET k", "$-1\r\n");
+    ck_assert_uint_eq(fake->clients->stats.shed, 3);
+    ck_assert_uint_eq(timers_deadline_ns(fake->clients->timers), UINT64_MAX);
+    clients_on_stats(fake->clients, fake->now);
+    ck_assert_uint_eq(overload_alerts(fake), 1);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(the_limit_on_the_wait_keeps_the_state_of_a_connection)
+{
+    struct fake *fake = full_node();
+
+    fake->options.queue_max_time_ms = 300;
+    fake_send(fake, 2, "MULTI\r\nSET k v\r\nEXEC\r\nSELECT 1\r\nGET k\r\nPING\r\nEXEC\r\n");
+    fake_send(fake, 3, "WATCH k\r\n");
+    fake_send(fake, 4, "MULTI\r\nSELECT 1\r\nGET k\r\nEXEC\r\n");
+    fake_send(fake, 5, "RF.SESSION\r\n");
+    advance(fake, 300);
+    ck_assert_str_eq(fake_read(fake, 2), "+OK\r\n+QUEUED\r\n" REFUSED "+OK\r\n" REFUSED
+                                         "+PONG\r\n-ERR EXEC without MULTI\r\n");
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 3), "+OK\r\n");
+    ck_assert_str_eq(fake_read(fake, 4), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$-1\r\n");
+    ck_assert_int_eq(fake_read(fake, 5)[0], '$');
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_new_limit_on_the_wait_applies_to_the_commands_that_wait)
+{
+    struct fake *fake = full_node();
+
+    fake_send(fake, 2, "GET a\r\nGET b\r\n");
+    advance(fake, 2000);
+    fake->options.queue_max_time_ms = 300;
+    expect_of(fake, 8, "CONFIG SET admitted-requests-max 1", "+OK\r\n");
+    ck_assert_str_eq(fake_read(fake, 2), REFUSED REFUSED);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(the_limit_on_the_wait_applies_behind_a_command_on_the_same_key_but_not_during_a_pause)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->options.queue_max_time_ms = 300;
+    fake_send(fake, 1, "CLIENT PAUSE 1000\r\nGET k\r\n");
+    advance(fake, 1000);
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n$-1\r\n");
+    fake->later = true;
+    fake_send(fake, 1, "GET k\r\nSET k v\r\nSET k w\r\n");
+    advance(fake, 300);
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n" REFUSED REFUSED);
+    fake_free(fake);
+}
+END_TEST
+
+/* Each read has 80 KB, and ends within a request, as when the socket holds more. */
+TEST(a_backlog_beyond_the_read_ahead_is_refused_until_the_node_has_caught_up)
+{
+    enum { READ_COMMANDS = 80 };
+    struct fake *fake = full_node();
+    struct buf read;
+
+    fake->options.queue_max_time_ms = 300;
+    fake->options.client_pause_bytes = 100 * 1024;
+    buf_init(&read, SIZE_MAX);
+    for (unsigned i = 0; i < READ_COMMANDS; i++) {
+        buf_printf(&read, "T k %01000d\r\nSE", 0);
+    }
+    fake_send(fake, 2, "SE");
+    fake_send_bytes(fake, 2, buf_bytes(&read));
+    ck_assert(!fake->of[2].paused);
+    fake_send_bytes(fake, 2, buf_bytes(&read));
+    ck_assert(fake->of[2].paused);
+    advance(fake, 300);
+    ck_assert(!fake->of[2].paused);
+    fake_send_bytes(fake, 2, buf_bytes(&read));
+    fake_send(fake, 2, "T k v\r\n");
+    ck_assert_uint_eq(strlen(fake_read(fake, 2)), (3 * READ_COMMANDS + 1) * strlen(REFUSED));
+    fake_send(fake, 2, "GET k\r\n");
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "$-1\r\n");
+    buf_release(&read);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_long_backlog_that_is_admitted_in_time_runs_in_order)
+{
+    enum { COMMANDS_COUNT = 300 };
+    struct fake *fake = full_node();
+    char text[1100];
+
+    fake->options.queue_max_time_ms = 300;
+    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        snprintf(text, sizeof(text), "SET k %01000u\r\n", i);
+        fake_send(fake, 2, text);
+    }
+    fake_answer_all(fake);
+    ck_assert_uint_eq(strlen(fake_read(fake, 2)), COMMANDS_COUNT * strlen("+OK\r\n"));
+    fake->later = false;
+    snprintf(text, sizeof(text), "$1000\r\n%01000u\r\n", COMMANDS_COUNT - 1U);
+    expect_of(fake, 2, "GET k", text);
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(the_limit_on_the_wait_refuses_each_command_of_a_pipeline_in_its_time,
+          the_limit_on_the_wait_keeps_the_state_of_a_connection,
+          a_new_limit_on_the_wait_applies_to_the_commands_that_wait,
+          the_limit_on_the_wait_applies_behind_a_command_on_the_same_key_but_not_during_a_pause,
+          a_backlog_beyond_the_read_ahead_is_refused_until_the_node_has_caught_up,
+          a_long_backlog_that_is_admitted_in_time_runs_in_order,
+          a_full_window_admits_sessions_round_robin, config_set_narrows_and_widens_the_window,
           large_requests_are_weighted_and_do_not_delay_small_ones,
           timeouts_halve_the_window_once_per_round,
           fast_results_widen_the_window_only_while_sessions_wait,
