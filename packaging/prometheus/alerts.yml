@@ -95,24 +95,43 @@ groups:
           summary: "The membership of {{ $labels.job }} needs attention: {{ $labels.kind }}."
           runbook: docs/operating/monitor.md#ringfortmembershipneedsattention
 
-      - alert: RingfortRequestsFailing
+      # The kinds that no other rule covers, so that no alert of `ringfort status` goes unnoticed.
+      - alert: RingfortNeedsAttention
         expr: |
-          sum by (job, instance) (rate(ringfort_request_errors_total{kind=~"tryagain|uncertain|busy|misconf|loading|clusterdown"}[5m]))
-            > 0.01 * sum by (job, instance) (rate(ringfort_command_calls_total[5m]))
+          max by (job, kind) (ringfort_alert{kind!~"no_quorum|member_down|region_down|needs_recovery|duplicate_node|cluster_split|changes_blocked|too_few_.+|unequal_options|handoff_.+|requests_.+|overload|disk_.+|corruption|clock_skew|certificate_expiry|backup_overdue"})
+            > 0
         for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} needs attention: {{ $labels.kind }}."
+          runbook: docs/operating/monitor.md#ringfortneedsattention
+
+      - alert: RingfortRequestsFailing
+        expr: max by (job) (ringfort_alert{kind="requests_failing"}) > 0
+        for: 2m
         labels:
           severity: critical
         annotations:
-          summary: "More than 1% of the requests to {{ $labels.instance }} fail."
+          summary: "A member of {{ $labels.job }} keeps failing or refusing requests."
           runbook: docs/operating/monitor.md#ringfortrequestsfailing
 
+      - alert: RingfortRequestsStalled
+        expr: max by (job) (ringfort_alert{kind="requests_stalled"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A member of {{ $labels.job }} holds requests for longer than the request timeout."
+          runbook: docs/operating/monitor.md#ringfortrequestsstalled
+
       - alert: RingfortOverloaded
-        expr: ringfort_alert{kind="overload"} > 0
+        expr: max by (job) (ringfort_alert{kind="overload"}) > 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is overloaded, and sheds requests."
+          summary: "A member of {{ $labels.job }} is overloaded: its requests wait too long, or are shed."
           runbook: docs/operating/monitor.md#ringfortoverloaded
 
       - alert: RingfortTooManyClients
@@ -199,6 +218,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} delays or refuses writes because compaction is behind."
           runbook: docs/operating/monitor.md#ringfortcompactionbehind
+
+      - alert: RingfortCommitQueueFull
+        expr: avg_over_time(ringfort_commit_queue_full[5m]) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes because its disk does not keep up with them."
+          runbook: docs/operating/monitor.md#ringfortcommitqueuefull
 
       - alert: RingfortCorruption
         expr: |

@@ -156,24 +156,54 @@ tests:
               summary: "The membership of ringfort needs attention: handoff_stuck."
               runbook: docs/operating/monitor.md#ringfortmembershipneedsattention
 
+  - name: RingfortNeedsAttention
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="udp_blocked"}'
+        values: 0x20 1x80
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="disk_hung"}'
+        values: 0x20 1x80
+    alert_rule_test:
+      - {alertname: RingfortNeedsAttention, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortNeedsAttention
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, kind: udp_blocked}
+            exp_annotations:
+              summary: "ringfort needs attention: udp_blocked."
+              runbook: docs/operating/monitor.md#ringfortneedsattention
+
   - name: RingfortRequestsFailing
     interval: 1m
     input_series:
-      - series: 'ringfort_request_errors_total{job="ringfort",instance="n1",kind="tryagain"}'
-        values: 0+1x20 80+60x80
-      - series: 'ringfort_request_errors_total{job="ringfort",instance="n1",kind="other"}'
-        values: 0+500x100
-      - series: 'ringfort_command_calls_total{job="ringfort",instance="n1",command="get"}'
-        values: 0+1000x100
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="requests_failing"}'
+        values: 0x9 1 0x9 1x20
+      - series: 'ringfort_alert{job="ringfort",instance="n2",kind="requests_failing"}'
+        values: 0x9 1 0x9 1x20
     alert_rule_test:
-      - {alertname: RingfortRequestsFailing, eval_time: 25m, exp_alerts: []}
+      - {alertname: RingfortRequestsFailing, eval_time: 10m, exp_alerts: []}
       - alertname: RingfortRequestsFailing
-        eval_time: 40m
+        eval_time: 30m
         exp_alerts:
-          - exp_labels: {severity: critical, job: ringfort, instance: n1}
+          - exp_labels: {severity: critical, job: ringfort}
             exp_annotations:
-              summary: "More than 1% of the requests to n1 fail."
+              summary: "A member of ringfort keeps failing or refusing requests."
               runbook: docs/operating/monitor.md#ringfortrequestsfailing
+
+  - name: RingfortRequestsStalled
+    interval: 1m
+    input_series:
+      - series: 'ringfort_alert{job="ringfort",instance="n1",kind="requests_stalled"}'
+        values: 0x9 1 0x9 1x20
+    alert_rule_test:
+      - {alertname: RingfortRequestsStalled, eval_time: 10m, exp_alerts: []}
+      - alertname: RingfortRequestsStalled
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort}
+            exp_annotations:
+              summary: "A member of ringfort holds requests for longer than the request timeout."
+              runbook: docs/operating/monitor.md#ringfortrequestsstalled
 
   - name: RingfortOverloaded
     interval: 1m
@@ -185,9 +215,9 @@ tests:
       - alertname: RingfortOverloaded
         eval_time: 30m
         exp_alerts:
-          - exp_labels: {severity: warning, job: ringfort, instance: n1, kind: overload}
+          - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
-              summary: "n1 is overloaded, and sheds requests."
+              summary: "A member of ringfort is overloaded: its requests wait too long, or are shed."
               runbook: docs/operating/monitor.md#ringfortoverloaded
 
   - name: RingfortTooManyClients
@@ -339,6 +369,21 @@ tests:
             exp_annotations:
               summary: "n1 delays or refuses writes because compaction is behind."
               runbook: docs/operating/monitor.md#ringfortcompactionbehind
+
+  - name: RingfortCommitQueueFull
+    interval: 1m
+    input_series:
+      - series: 'ringfort_commit_queue_full{job="ringfort",instance="n1"}'
+        values: 0x20 1x80
+    alert_rule_test:
+      - {alertname: RingfortCommitQueueFull, eval_time: 30m, exp_alerts: []}
+      - alertname: RingfortCommitQueueFull
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, instance: n1}
+            exp_annotations:
+              summary: "n1 refuses writes because its disk does not keep up with them."
+              runbook: docs/operating/monitor.md#ringfortcommitqueuefull
 
   - name: RingfortCorruption
     interval: 1m

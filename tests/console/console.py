@@ -86,6 +86,8 @@ def a_key_shows_its_replicas_and_siblings_as_text(cluster, browser):
 def nodes_show_their_resources(cluster, browser):
     browser.wait_for("#nodes tr:first-child td:nth-child(6)", "%")
     browser.wait_for("#nodes tr:first-child td:nth-child(7)", "MB")
+    browser.wait_for("#nodes tr:first-child td:nth-child(14)", "ms")
+    browser.wait_for("#nodes tr:first-child td:nth-child(15)", "0")
     check_equal(
         browser.evaluate("document.querySelector('#nodes td:nth-child(4) .bar > div').style.width"),
         "0%",

@@ -4,7 +4,7 @@ import { badge, bar, byId, element, fill, legendItem, memberColor, swatch } from
 import * as format from "./format.js";
 
 // These alerts concern only the node that raises them, so /status.json lacks those of other nodes.
-const LOCAL_ALERTS = ["corruption", "needs_recovery", "certificate_expiry", "overload"];
+const LOCAL_ALERTS = ["corruption", "needs_recovery", "certificate_expiry"];
 const VISIBLE_ROWS = 9; // The table of nodes scrolls beyond that.
 
 const sum = (values) => values.reduce((total, value) => total + (value ?? 0), 0);
@@ -16,34 +16,24 @@ export const requestRate = (sample) => sample.reads + sample.writes + sample.tra
 
 // ---- Health ----
 
-// Return [tone, title, explanation] for the most serious condition.
-function verdict(status, activity, alerts) {
+// Return [tone, title, explanation]. The verdict is that of `ringfort status`, so that the two agree. Only the
+// alerts that other nodes keep to themselves can make it worse.
+function verdict(status, alerts) {
   const share = (count) => `${format.integer(count)} of ${format.plural(status.map.length, "partition")}`;
-  const behind = activity.nodes.filter((node) => node.partitions_behind > 0);
+  const [own, reason] = status.verdict.split(/; (.*)/);
+  const state = alerts.length > 0 && ["healthy", "rebalancing", "catching up"].includes(own) ? "needs attention" : own;
+  const [tone, text] = {
+    "not serving": ["bad", `${status.node} is ${status.waiting}.`],
+    "regional only": ["bad", `Requests with the scope region work here. Others fail for ${share(status.partitions_without_quorum)}.`],
+    unavailable: ["bad", `Requests fail for the keys of ${share(status.partitions_without_quorum)}.`],
+    degraded: ["warning", `All keys are available, but a replica is missing for ${share(status.partitions_under_replicated)}.`],
+    "needs attention": ["warning", "Every partition has a quorum."],
+    rebalancing: ["moving", "All keys are available while partitions move to their new replicas."],
+    "catching up": ["moving", `Some replicas on ${status.node} may lack recent writes.`],
+    healthy: ["good", "Every partition has all of its replicas."],
+  }[state] ?? ["bad", `${reason}.`];
 
-  if (!status.serving) {
-    return ["bad", "Not serving", `${status.node} is ${status.waiting}.`];
-  }
-  if (status.partitions_without_quorum > 0 && status.partitions_unserved === 0) {
-    return ["bad", "Regional only", `Requests with the scope region work here. Others fail for ${share(status.partitions_without_quorum)}.`];
-  }
-  if (status.partitions_without_quorum > 0) {
-    return ["bad", "Unavailable", `Requests fail for the keys of ${share(status.partitions_without_quorum)}.`];
-  }
-  if (status.partitions_under_replicated > 0) {
-    return ["warning", "Degraded", `All keys are available, but a replica is missing for ${share(status.partitions_under_replicated)}.`];
-  }
-  if (alerts.length > 0 || status.members.some(isDown)) {
-    return ["warning", "Needs attention", "All keys are available."];
-  }
-  if (status.copies_left + status.partitions_moving > 0) {
-    return ["moving", "Rebalancing", "All keys are available while partitions move to their new replicas."];
-  }
-  if (behind.length > 0) {
-    const names = behind.length > VISIBLE_ROWS ? `${behind.length} nodes` : behind.map((node) => node.name).join(", ");
-    return ["moving", "Catching up", `Some replicas on ${names} may lack recent writes.`];
-  }
-  return ["good", "Healthy", "Every partition has all of its replicas."];
+  return [tone, state[0].toUpperCase() + state.slice(1), text];
 }
 
 export function alertItem({ kind, text }) {
@@ -57,7 +47,7 @@ function drawHealth(status, activity) {
     ...status.alerts,
     ...others.flatMap((node) => localAlerts(node).map((kind) => ({ kind, text: `run \`ringfort status\` on ${node.name}` }))),
   ];
-  const [tone, title, text] = verdict(status, activity, alerts);
+  const [tone, title, text] = verdict(status, alerts);
 
   document.title = `${title} · ${status.cluster} · Ringfort`;
   byId("health").className = `card ${tone}`;
@@ -117,7 +107,7 @@ function stateBadges(member, report) {
     ...(member.weight === 0 ? [badge("", "router")] : []),
     ...(member.live && !report ? [badge("warning", "no report")] : []),
     ...(state === "live" && report?.ready === false ? [badge("warning", "not ready")] : []),
-    ...localAlerts(report).map((kind) => badge("bad", kind.replaceAll("_", " "))),
+    ...[...member.symptoms ?? [], ...localAlerts(report)].map((kind) => badge("bad", kind.replaceAll("_", " "))),
     element("small", format.duration(member.live ? report?.uptime_ms ?? member.since_ms : member.since_ms)),
   ];
 }
@@ -128,8 +118,9 @@ function hostReport(reports) {
     const values = reports.map((report) => report?.[name]).filter((value) => value !== undefined && value !== null);
     return [name, values.length > 0 ? combine(values) : undefined];
   };
-  const sums = ["keys", "disk_used_bytes", "cpu_percent", "memory_bytes", "requests", "connections", "hints_pending", "read_repairs"];
-  const maxima = ["disk_free_bytes", "p99_us"];
+  const sums = ["keys", "disk_used_bytes", "cpu_percent", "memory_bytes", "requests", "connections", "hints_pending", "read_repairs",
+                "errors", "client_errors"];
+  const maxima = ["disk_free_bytes", "p99_us", "sync_us"];
   return Object.fromEntries([...sums.map((name) => of(name, sum)), ...maxima.map((name) => of(name, (values) => Math.max(...values)))]);
 }
 
@@ -174,14 +165,17 @@ function drawNodes(status, activity) {
       number(format.latency(p99 || null)),
       number(format.integer(connections)),
       number(format.integer(report?.hints_pending)),
-      number(format.integer(report?.read_repairs)));
+      number(format.integer(report?.read_repairs)),
+      number(format.latency(report?.sync_us || null)),
+      number(format.compact(report?.errors), element("small", report?.client_errors > 0 ? ` ${format.compact(report.client_errors)} other` : "")));
   };
   const memberRow = (member, kind) => row(kind,
     [colorOf(member), element("b", member.name), element("small", `${member.client} ${member.rack}`)],
     stateBadges(member, reports.get(member.name)), reports.get(member.name), member.partitions);
   const isWell = (member) => {
     const report = reports.get(member.name);
-    return ["live", "self"].includes(member.state) && report !== undefined && report.ready !== false && localAlerts(report).length === 0;
+    return ["live", "self"].includes(member.state) && report !== undefined && report.ready !== false && localAlerts(report).length === 0
+      && member.symptoms === undefined;
   };
   // A host has one row, and below it those of its members that need attention.
   const hostRows = (members) => {
