@@ -98,7 +98,7 @@ groups:
       # The kinds that no other rule covers, so that no alert of `ringfort status` goes unnoticed.
       - alert: RingfortNeedsAttention
         expr: |
-          max by (job, kind) (ringfort_alert{kind!~"no_quorum|member_down|region_down|needs_recovery|duplicate_node|cluster_split|changes_blocked|too_few_.+|unequal_options|handoff_.+|requests_.+|overload|disk_.+|corruption|clock_skew|certificate_expiry|backup_overdue"})
+          max by (job, kind) (ringfort_alert{kind!~"no_quorum|member_down|region_down|needs_recovery|duplicate_node|cluster_split|changes_blocked|too_few_.+|unequal_options|handoff_.+|requests_.+|overload|max_clients|disk_.+|corruption|clock_skew|certificate_expiry|backup_overdue"})
             > 0
         for: 5m
         labels:

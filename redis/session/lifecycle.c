@@ -9,7 +9,6 @@
 #include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
 #include "redis/session/session.h"
-#include "redis/session/symptoms.h"
 
 static const struct cutoff NO_CUTOFF = {.at_ns = UINT64_MAX, .wants_replies = true};
 
@@ -17,7 +16,6 @@ static void refuse(struct session *session)
 {
     if (!login_has_slot(session)) {
         login_note_full(session->clients);
-        symptoms_note(session->clients, SYMPTOM_NO_CONNECTION);
     }
     session->clients->stats.connections_rejected++;
     output_push(session, BYTES_LITERAL("-" LOGIN_FULL_ERROR "\r\n"));

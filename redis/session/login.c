@@ -4,6 +4,7 @@
 #include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/session/session.h"
+#include "redis/session/symptoms.h"
 
 #include <string.h>
 
@@ -54,10 +55,11 @@ void login_free(struct clients *clients)
     mem_free(clients->logins);
 }
 
-static void mark_operator(struct session *session)
+static void set_operator(struct session *session, bool is_operator)
 {
-    session->clients->logins->operators_count += !session->login.is_operator;
-    session->login.is_operator = true;
+    session->clients->logins->operators_count -= session->login.is_operator;
+    session->clients->logins->operators_count += is_operator;
+    session->login.is_operator = is_operator;
 }
 
 void login_attach(struct session *session)
@@ -70,7 +72,7 @@ void login_attach(struct session *session)
     logins->waiting_count++;
     session->login.wait_until_ns = session->clients->now.ns + WAIT_NS;
     if (login_is_subcommand(session->address)) {
-        mark_operator(session);
+        set_operator(session, true);
     }
     login_reset(session);
 }
@@ -108,8 +110,7 @@ void login_detach(struct session *session)
     uncount(session);
     unlist_unauthenticated(session);
     end_wait(session);
-    session->clients->logins->operators_count -= session->login.is_operator;
-    session->login.is_operator = false;
+    set_operator(session, false);
 }
 
 /* ---- Authentication state ---- */
@@ -162,8 +163,13 @@ void login_on_command(struct session *session, const struct bytes *argv, uint32_
     if (argc >= 4 && bytes_equal_nocase(argv[0], "hello") &&
         bytes_equal_nocase(argv[argc - 2], "setname") &&
         bytes_equal(argv[argc - 1], BYTES_LITERAL(LOGIN_OPERATOR_NAME))) {
-        mark_operator(session);
+        set_operator(session, true);
     }
+}
+
+void login_ignore_name(struct session *session)
+{
+    set_operator(session, login_is_subcommand(session->address));
 }
 
 /* Return the number of sessions that are unauthenticated while a password is needed. */
@@ -223,12 +229,13 @@ bool login_is_full(const struct clients *clients)
 void login_note_full(struct clients *clients)
 {
     clients->logins->full_until_ns = clients->now.ns + FULL_NS;
+    symptoms_note(clients, SYMPTOM_NO_CONNECTION);
 }
 
 void login_on_stats(struct clients *clients)
 {
     if (are_all_slots_taken(clients)) {
-        login_note_full(clients);
+        clients->logins->full_until_ns = clients->now.ns + FULL_NS;
     }
 }
 

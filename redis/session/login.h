@@ -24,7 +24,8 @@
 
 /* The subcommands of `ringfort` connect to a loopback address from LOGIN_CLI_ADDRESS. A connection
  * from there or with the name LOGIN_OPERATOR_NAME is an operator's, and may use LOGIN_CLI_SLOTS
- * slots beyond max-clients. Any client can choose that name, so it grants nothing else. */
+ * slots beyond max-clients. Any client can choose that name, so it grants nothing else, and it has
+ * no effect once the connection logs in as a user who may not run RF.STATUS. */
 #define LOGIN_CLI_ADDRESS "127.255.82.70"
 #define LOGIN_OPERATOR_NAME "ringfort-admin"
 enum { LOGIN_CLI_SLOTS = 8 };
@@ -68,6 +69,8 @@ bool login_is_subcommand(const char *address);
 struct bytes login_host_of(struct bytes address);
 /* Note a command of a session that is not counted yet, which may show that it is an operator's. */
 void login_on_command(struct session *session, const struct bytes *argv, uint32_t argc);
+/* Ignore LOGIN_OPERATOR_NAME for this session, because its user is no operator. */
+void login_ignore_name(struct session *session);
 /* Return true if max-clients has room for this session, which is waiting or unauthenticated. */
 bool login_has_slot(const struct session *session);
 /* Return true if the session does not wait for a slot, or has just got one. */
@@ -77,7 +80,7 @@ struct session *login_first_waiting(const struct clients *clients);
 /* Return true if clients other than operators take all slots, or login_note_full was called in the
  * last five seconds. */
 bool login_is_full(const struct clients *clients);
-/* Note that a client has been refused because of max-clients. */
+/* Note that a client has been refused because of max-clients, which is also a symptom. */
 void login_note_full(struct clients *clients);
 /* Keep login_is_full true for a while if all slots are taken now. Call once a second. */
 void login_on_stats(struct clients *clients);

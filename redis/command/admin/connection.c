@@ -9,7 +9,6 @@
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
-#include "redis/session/symptoms.h"
 #include "redis/tracking/tracking.h"
 #include "redis/types/connection.h"
 
@@ -79,6 +78,14 @@ enum run run_time(struct invocation *in)
 
 /* ---- AUTH, HELLO ---- */
 
+static bool may_see_status(const struct clients *clients, const struct acl_user *user)
+{
+    const struct bytes name = BYTES_LITERAL("rf.status");
+    uint32_t at;
+
+    return acl_check(user, command_find_full(&clients->index, name), &name, 1, &at) == ACL_ALLOWED;
+}
+
 static bool authenticate(struct invocation *in, struct bytes name, struct bytes password)
 {
     struct session *session = in->session;
@@ -102,15 +109,15 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
         reply_error(&in->reply, "WRONGPASS invalid username-password pair or user is disabled.");
         return false;
     }
+    if (!may_see_status(in->clients, user)) {
+        login_ignore_name(session);
+    }
     bool is_full = !login_is_authenticated(session) && !login_has_slot(session);
     if (is_full) {
         login_note_full(in->clients);
     }
     if (is_full || !login_user_has_slot(session, user)) {
         in->clients->stats.connections_rejected++;
-        if (is_full) {
-            symptoms_note(in->clients, SYMPTOM_NO_CONNECTION);
-        }
         reply_error(&in->reply, is_full ? LOGIN_FULL_ERROR : LOGIN_USER_FULL_ERROR);
         lifecycle_close_after_replies(session);
         return false;

@@ -1,6 +1,7 @@
 /* tests/unit/redis/session/test_login.c - unauthenticated clients, password guessing, and commands
  * that must not claim or show too much. */
 #include "redis/session/login.h"
+#include "redis/session/symptoms.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 enum { IDS = 128 };
@@ -81,6 +82,32 @@ TEST(operators_have_eight_slots_beyond_the_limit_even_if_it_is_lowered)
     ck_assert(!logs_in(fake, 40, HELLO));
     clients_on_closed(fake->clients, fake->now, 30);
     ck_assert(logs_in(fake, 41, HELLO));
+    fake_free(fake);
+}
+
+TEST(only_a_user_who_may_see_the_status_gets_the_slot_of_an_operator)
+{
+    struct fake *fake = given(1);
+
+    ck_assert(logs_in(fake, 1, "AUTH secret"));
+    expect(fake, "ACL SETUSER shop on >pw ~* +@read", "+OK\r\n");
+    expect(fake, "ACL SETUSER monitor on >pw +rf.status", "+OK\r\n");
+    ck_assert(!logs_in(fake, 2, "HELLO 2 AUTH shop pw SETNAME " LOGIN_OPERATOR_NAME));
+    ck_assert(!logs_in(fake, 3, "HELLO 2 AUTH shop wrong SETNAME " LOGIN_OPERATOR_NAME));
+    expect_of(fake, 3, "AUTH shop pw", FULL);
+    ck_assert(logs_in(fake, 4, "HELLO 2 AUTH monitor pw SETNAME " LOGIN_OPERATOR_NAME));
+    fake_free(fake);
+}
+
+TEST(a_client_that_is_refused_at_its_first_command_is_a_symptom)
+{
+    struct fake *fake = given(1);
+
+    ck_assert(logs_in(fake, 1, "AUTH secret"));
+    ck_assert(!logs_in(fake, 2, "PING") && !logs_in(fake, 3, "PING"));
+    pass_ms(fake, 1000);
+    clients_on_stats(fake->clients, fake->now);
+    ck_assert_uint_eq(clients_symptoms(fake->clients, fake->now), 1U << SYMPTOM_NO_CONNECTION);
     fake_free(fake);
 }
 
@@ -223,6 +250,8 @@ TEST(the_slow_log_shows_no_password)
 
 UNIT_MAIN(unauthenticated_clients_displace_only_each_other,
           operators_have_eight_slots_beyond_the_limit_even_if_it_is_lowered,
+          only_a_user_who_may_see_the_status_gets_the_slot_of_an_operator,
+          a_client_that_is_refused_at_its_first_command_is_a_symptom,
           a_silent_client_waits_half_a_second_for_a_slot,
           a_node_is_full_until_five_seconds_after_a_refusal,
           unauthenticated_clients_lose_their_buffers_first_and_log_nothing,
