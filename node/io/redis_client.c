@@ -288,7 +288,7 @@ static void log_in(struct redis_client *client, const struct redis_client_option
         client->was_refused = !redis_client_is_retryable(reply);
         (void)fail(client,
                    redis_reply_has_code(reply, "WRONGPASS") ? "the password was refused: "
-                                                            : "the connection was refused: ",
+                                                            : "the login was refused: ",
                    reply->str);
     }
     freeReplyObject(reply);
@@ -302,7 +302,7 @@ static void introduce(struct redis_client *client)
     if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
         strcmp(reply->str, LOGIN_FULL_ERROR) == 0) {
         client->was_refused = true;
-        (void)fail(client, "the connection was refused: ", reply->str);
+        (void)fail(client, "the login was refused: ", reply->str);
     }
     freeReplyObject(reply);
 }

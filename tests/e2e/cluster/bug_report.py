@@ -139,7 +139,7 @@ def an_error_that_quotes_the_password_stays_out(cluster):
     with socket.create_server(("127.0.0.1", 0)) as server:
         threading.Thread(target=echo, args=[server], daemon=True).start()
         files, everything = report(cluster, f"127.0.0.1:{server.getsockname()[1]},{address(cluster[0])}")
-    check("not collected: the password was refused" in files["summary.txt"], files["summary.txt"])
+    check("not collected: the login was refused" in files["summary.txt"], files["summary.txt"])
     check_equal(leaks_in(everything), [], "planted texts in the archive")
 
 
