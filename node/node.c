@@ -305,6 +305,29 @@ static void on_http_request(struct node *node, struct bytes path)
 
 /* -- The step. */
 
+static void on_disk_event(struct node *node, const struct event *event)
+{
+    struct now now = node->env.now;
+
+    switch (event->type) {
+    case EVENT_DISK_READ:
+        on_read(node, &event->disk_read);
+        return;
+    case EVENT_DISK_SCAN:
+        on_scan(node, &event->disk_scan);
+        return;
+    case EVENT_DISK_DROP:
+        keyspace_on_drop(node->env.keyspace, now, (enum quorum_dropped)event->disk_drop.result);
+        return;
+    case EVENT_DISK_LOAD:
+        keyspace_on_load(node->env.keyspace, now, event->disk_load);
+        return;
+    default:
+        ASSERT(event->type == EVENT_DISK_BLOCKED);
+        disk_space_on_blocked(&node->disk_space, event->disk_blocked.blocked);
+    }
+}
+
 static void dispatch(struct node *node, const struct event *event)
 {
     struct now now = node->env.now;
@@ -359,19 +382,11 @@ static void dispatch(struct node *node, const struct event *event)
         on_http_request(node, event->http_request.path);
         return;
     case EVENT_DISK_READ:
-        on_read(node, &event->disk_read);
-        return;
     case EVENT_DISK_SCAN:
-        on_scan(node, &event->disk_scan);
-        return;
     case EVENT_DISK_DROP:
-        keyspace_on_drop(node->env.keyspace, now, (enum quorum_dropped)event->disk_drop.result);
-        return;
     case EVENT_DISK_LOAD:
-        keyspace_on_load(node->env.keyspace, now, event->disk_load);
-        return;
     case EVENT_DISK_BLOCKED:
-        disk_space_on_blocked(&node->disk_space, event->disk_blocked.blocked);
+        on_disk_event(node, event);
         return;
     case EVENT_DURABLE:
         snapshots_on_durable(&node->snapshots, event->durable.sequence);
