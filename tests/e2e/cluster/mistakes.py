@@ -136,7 +136,7 @@ def a_joining_node_gets_the_options_of_the_cluster(cluster):
 
 def the_majority_keeps_serving_after_a_recovery_in_the_minority(cluster):
     majority, minority = cluster.nodes[:2], cluster[2]
-    wait_until(lambda: status(minority)["safe_to_restart"], "n3 has caught up")
+    wait_until(lambda: status(minority)["ready"], "n3 has caught up")
     for node in majority:
         node.pause()
     wait_until(lambda: minority.live_count() == 1, "n3 is cut off")
@@ -168,7 +168,7 @@ def a_node_that_stops_keeps_its_data_and_the_cluster_can_be_restored(cluster):
     for node in cluster:
         node.start()
     for node in cluster:
-        run(command(node, "status", "--check", "restart", "--wait", "60"), 90)
+        run(command(node, "status", "--check", "ready", "--wait", "60"), 90)
         check_equal(
             [call(node, "GET", key) for key in ("old", "majority", "minority")],
             [b"value", b"value", None],
