@@ -119,6 +119,13 @@ void keyspace_free(struct keyspace *keyspace)
     mem_free(keyspace);
 }
 
+bool keyspace_prefers_commit(struct keyspace *keyspace, struct now now, struct bytes key,
+                             uint32_t requests_count)
+{
+    env_set_now(&keyspace->env, now);
+    return txn_write_choice_commits(&keyspace->scheduler.write_choice, key, requests_count);
+}
+
 bool keyspace_is_overdue(const struct keyspace *keyspace, uint64_t arrived_ns)
 {
     return env_is_overdue(&keyspace->env, arrived_ns);

@@ -41,6 +41,10 @@ void keyspace_serve(struct keyspace *keyspace, struct now now);
 /* Start a query of a kind that the keyspace answers. For a transaction, io.txn_execute may be
  * called before the waiter, on this node or on another one. */
 void keyspace_query(struct keyspace *keyspace, struct now now, const struct cluster_query *query);
+/* Return true if a transaction would overwrite the encoded `key` sooner than a plain write, while
+ * `requests_count` other requests are in flight (txn/scheduler/write_choice.h). */
+bool keyspace_prefers_commit(struct keyspace *keyspace, struct now now, struct bytes key,
+                             uint32_t requests_count);
 /* Subscribe to the encoded key `key`, which must have no subscription yet. io.key_changed is called
  * soon, and after each later change, but never before this function returns
  * (keyspace/notify/subscriber.h). Return false if this node has too many subscriptions. */

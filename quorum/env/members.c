@@ -8,12 +8,13 @@
 
 #include <string.h>
 
+enum { PING_PERIOD_MS = 2000 }; /* Of member.best_ping_us. */
+
 static void note_best_ping(struct member *member, uint64_t now_ns)
 {
-    enum { PERIOD_MS = 2000 };
     uint64_t *best_us = member->best_ping_us;
 
-    if (best_us[0] == 0 || now_ns - member->best_since_ns >= PERIOD_MS * NS_PER_MS) {
+    if (best_us[0] == 0 || now_ns - member->best_since_ns >= PING_PERIOD_MS * NS_PER_MS) {
         best_us[1] = best_us[0] != 0 ? best_us[0] : member->ping_us;
         best_us[0] = member->ping_us;
         member->best_since_ns = now_ns;
@@ -27,6 +28,21 @@ uint64_t member_patience_ns(const struct env *env, uint16_t member)
     const uint64_t *best_us = env->members[member].best_ping_us;
 
     return STALL_MS * NS_PER_MS + ROUND_TRIPS * MIN(best_us[0], best_us[1]) * NS_PER_US;
+}
+
+/* The first heartbeats of a connection wait behind the work of a start or of catching up. */
+uint64_t member_round_trip_ns(const struct env *env, uint16_t member)
+{
+    const struct member *known = &env->members[member];
+
+    if (member == env->options.self) {
+        return 0;
+    }
+    if (!known->live || known->ping_us == 0 ||
+        env->now.ns - known->live_since_ns < PING_PERIOD_MS * NS_PER_MS) {
+        return UINT64_MAX;
+    }
+    return MIN(known->best_ping_us[0], known->best_ping_us[1]) * NS_PER_US;
 }
 
 bool member_is_live(const struct env *env, uint16_t member)

@@ -58,6 +58,9 @@ void member_on_response(struct env *env, uint16_t member, enum latency_kind kind
 /* Return the time in ns after which a live member that has not answered has probably stopped: a few
  * of its heartbeats' round trips, and the length of a stall that a busy process can have. */
 uint64_t member_patience_ns(const struct env *env, uint16_t member);
+/* Return the shortest recent round trip to `member` in ns, which is 0 for this node. Return
+ * UINT64_MAX if the member is not live, or has not been measured for two seconds yet. */
+uint64_t member_round_trip_ns(const struct env *env, uint16_t member);
 /* Return the interval in ns of a message that goes to all members: `least_ms`, or more in a large
  * cluster, so that a node gets at most a thousand such messages per second. */
 uint64_t members_broadcast_interval_ns(const struct env *env, uint32_t least_ms);

@@ -134,6 +134,67 @@ uint32_t snitch_slow_coordinators(const struct env *env, uint16_t partition, uin
     return slow & among;
 }
 
+/* -- One round or two. */
+
+/* Return the response times of the writes to `member`, or NULL if they are outdated. Only commits
+ * time this node's own disk, so its time lapses soon. The next commit then shows a recovery. */
+static const struct latency *current_writes(const struct env *env, uint16_t member)
+{
+    const struct latency *writes = &env->members[member].latencies[LATENCY_ACK];
+    bool is_current = member == env->options.self ? !latency_probe_is_due(writes, env->now.ns)
+                                                  : is_recent(writes, env->now.ns);
+
+    return is_current && writes->mean_ns != 0 ? writes : NULL;
+}
+
+/* Return the time by which `count` of the replicas have responded. */
+static uint64_t time_of_count(const uint64_t *times_ns, unsigned replicas_count, unsigned count)
+{
+    uint64_t result_ns = UINT64_MAX;
+
+    for (unsigned i = 0; i < replicas_count; i++) {
+        unsigned responded = 0;
+        for (unsigned k = 0; k < replicas_count; k++) {
+            responded += times_ns[k] <= times_ns[i];
+        }
+        if (responded >= count) {
+            result_ns = MIN(result_ns, times_ns[i]);
+        }
+    }
+    return result_ns;
+}
+
+/* Both ways wait for one sync, so a replica's work counts only as far as it exceeds that of the
+ * fastest one. For example, n1 has round trips of 4 ms to n2 and n3, and syncs take 2 ms. The
+ * saving is 4 + 4 - 4 ms. If the syncs of n3 take 6 ms, its write counts as 4 + (6 - 2 - 1) ms, of
+ * which the 1 is LATENCY_SLACK_MS, and the saving is 4 + 4 - 7 ms. */
+uint64_t snitch_commit_saving_ns(const struct env *env, uint16_t partition)
+{
+    const struct replica_set *set = &env->replica_sets[partition].new;
+    uint64_t trips_ns[REPLICA_SET_MAX], work_ns[REPLICA_SET_MAX], writes_ns[REPLICA_SET_MAX];
+    uint64_t usual_ns = UINT64_MAX;
+
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct latency *writes = current_writes(env, set->members[i]);
+        trips_ns[i] = member_round_trip_ns(env, set->members[i]);
+        work_ns[i] = 0;
+        if (trips_ns[i] == UINT64_MAX) {
+            return 0;
+        }
+        if (writes != NULL) {
+            work_ns[i] = MAX(latency_expected_ns(writes, env->now.ns), trips_ns[i]) - trips_ns[i];
+            usual_ns = MIN(usual_ns, work_ns[i] + LATENCY_SLACK_MS * NS_PER_MS);
+        }
+    }
+    for (unsigned i = 0; i < set->count; i++) {
+        writes_ns[i] = trips_ns[i] + work_ns[i] - MIN(work_ns[i], usual_ns);
+    }
+    uint64_t plain_ns =
+        time_of_count(trips_ns, set->count, set->r) + time_of_count(writes_ns, set->count, set->w);
+    uint64_t commit_ns = time_of_count(writes_ns, set->count, set->count);
+    return plain_ns - MIN(plain_ns, commit_ns);
+}
+
 /* -- Very slow members. */
 
 static bool is_very_slow(uint64_t own_ns, uint64_t usual_ns)

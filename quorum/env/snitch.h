@@ -36,6 +36,9 @@ unsigned snitch_preferred(const struct env *env, uint16_t partition, uint32_t am
  * their number. */
 unsigned snitch_choose(const struct env *env, uint16_t partition, uint32_t able, unsigned wanted,
                        uint16_t *members);
+/* Return the time in ns by which one write to all replicas of `partition` would end sooner than a
+ * query of R replicas and a write to W. Return 0 if it would not, or if a round trip is unknown. */
+uint64_t snitch_commit_saving_ns(const struct env *env, uint16_t partition);
 
 /* Send a probe to `member` and to the replicas of `partition`, except to those that have had one
  * recently. Unlike that of a transaction, its time depends on no queue, program or disk. */

@@ -683,7 +683,8 @@ MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
     FIELD_BYTES(11, id, .is_valid = is_job_id) /* The key of the job, unless it only reads. */
     FIELD_NUMBER(12, uint64_t, sent_hlc)     /* When its origin has sent it, by the hybrid clock. */
     FIELD_NUMBER(13, uint64_t, floor_hlc)    /* The origin waits for no job with a lower stamp. */
-    FIELD_NUMBER(14, uint64_t, end_hlc)      /* Nor does it wait for this job beyond this time. */)
+    FIELD_NUMBER(14, uint64_t, end_hlc)      /* Nor does it wait for this job beyond this time. */
+    FIELD_NUMBER(15, bool, tries_once)       /* A conflict ends the job. Version 2.2 retries it. */)
 
 /* The results of forwarded transactions, or a refusal to run them. */
 MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,

@@ -48,6 +48,10 @@ struct txn_request {
     bool has_script;
     /* The client's user may not write one of `keys`. See txn_view_fix_deadline. */
     bool has_fixed_deadline;
+    /* The request overwrites its only key, and the caller has another way to do that. It therefore
+     * ends after its first failed attempt, and with OUTCOME_CONFLICT instead of waiting for another
+     * transaction. Only a peer of version 2.2, or the loss of a peer, causes further attempts. */
+    bool tries_once;
     /* Also call the waiter, with a NULL result, when the request first joins a batch of this node.
      * A request that the waiter then starts for one of the keys can join the same batch. */
     bool reports_batch;

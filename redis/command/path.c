@@ -1,10 +1,13 @@
 #include "redis/command/path.h"
 
+#include "quorum/record/message.h"
 #include "redis/acl/acl.h"
 #include "redis/command/blocked.h"
 #include "redis/command/paged_reads.h"
+#include "redis/command/string.h"
 #include "redis/pubsub/keyspace_events.h"
 #include "redis/pubsub/pubsub.h"
+#include "redis/session/inflight.h"
 #include "redis/session/invocation.h"
 #include "redis/session/output.h"
 
@@ -26,14 +29,19 @@ bool path_may_stream(const struct invocation *in)
            consistency_is_default(session) && !is_large(in);
 }
 
-/* An invalid option counts as no mode here. The request fails when it starts. */
-static bool asks_for_quorum_mode(const struct invocation *in)
+/* Return false if an option is invalid. The request then fails when it starts. */
+static bool resolve(const struct invocation *in, struct consistency_options *options)
 {
     struct reply ignored = {.buf = output_discard_buffer(in->clients), .resp = 2};
+
+    return consistency_resolve(in->session, &in->consistency, options, &ignored);
+}
+
+static bool asks_for_quorum_mode(const struct invocation *in)
+{
     struct consistency_options options;
 
-    return consistency_resolve(in->session, &in->consistency, &options, &ignored) &&
-           options.one_round;
+    return resolve(in, &options) && options.one_round;
 }
 
 static bool has_transactions(const struct invocation *in)
@@ -105,6 +113,35 @@ static bool expects_pages(const struct invocation *in)
                                                   .key = in->key});
 }
 
+/* Return true if a transaction gives a write just what it asks for. A transaction always syncs,
+ * uses the cluster's R and W, and leaves no version for the guarantees of a session. */
+static bool has_transaction_options(const struct invocation *in)
+{
+    const struct options *node = in->clients->options;
+    struct consistency_options options;
+
+    return node->sync == SYNC_ALWAYS && has_transactions(in) && in->session->guarantees == NULL &&
+           resolve(in, &options) && !options.one_round && options.r == node->r &&
+           options.w == node->w && options.timeout_ms == node->request_timeout_ms;
+}
+
+/* Return true if a plain SET would end sooner as a commit. That takes more CPU time, so the node
+ * must have some to spare. The SETs that wait behind a key share one plain write instead. */
+static bool prefers_commit(const struct invocation *in)
+{
+    struct clients *clients = in->clients;
+
+    if (in->command->run != run_set || *clients->io.spare_us == 0 || path_is_behind_key(in) ||
+        message_size_is_large(in->session->input.request_size,
+                              clients->options->large_value_bytes) ||
+        !has_transaction_options(in)) {
+        return false;
+    }
+    struct keyspace *keyspace = clients_keyspace(clients);
+    return keyspace != NULL &&
+           keyspace_prefers_commit(keyspace, clients->now, in->key, inflight_count(clients));
+}
+
 /* For example, a client sends n1 these commands in one pipeline, and none has ended yet:
  *
  *     INCR a     A transaction, which starts in the session's stream.
@@ -139,6 +176,8 @@ void path_choose(struct invocation *in)
         in->is_streamed = true;
     } else if (in->path == PATH_COLLECTION_READ && expects_pages(in)) {
         in->path = PATH_TRANSACTION;
+    } else if (in->path == PATH_WRITE) {
+        in->tries_commit = prefers_commit(in);
     }
 }
 

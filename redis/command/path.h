@@ -4,7 +4,11 @@
  * kind of database, a token, the pipeline and the earlier reads of a large collection
  * (paged_reads.h) change it for one request, and only in path_choose.
  *
- * The transactions of a session form one stream. The scheduler applies a stream in order and
+ * A small SET first tries to commit as a transaction, if that saves a round trip which is worth the
+ * CPU time (txn/scheduler/write_choice.h). It is still ordered as a plain write, outside the
+ * stream. Each SET of a pipeline thus has its own choice, and fails or succeeds by itself.
+ *
+ * The other transactions of a session form one stream. The scheduler applies a stream in order and
  * commits many of its transactions together, so they start without waiting for each other. Plain
  * reads and writes are ordered only by key (redis/session/key_order.h). Where the two kinds meet:
  *
@@ -23,8 +27,8 @@
 
 struct invocation;
 
-/* Set in->path, in->order and in->is_streamed for a checked request. Clear in->exclusive if the
- * request is part of the stream. */
+/* Set in->path, in->order, in->is_streamed and in->tries_commit for a checked request. Clear
+ * in->exclusive if the request is part of the stream. */
 void path_choose(struct invocation *in);
 /* Return true if the request's options, size and session allow it to be part of the stream. For a
  * blocking command, in->path must be set. */

@@ -2,6 +2,7 @@
 
 #include "redis/command/data/large_read.h"
 #include "redis/command/read.h"
+#include "redis/command/transact.h"
 #include "redis/rdb/scalar.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -133,6 +134,9 @@ enum run run_set(struct invocation *in)
                       in->clients->now.wall_ms, &op.expiry_ms) ||
         !operation_check_value(in, op.value.size)) {
         return RUN_REPLIED;
+    }
+    if (in->tries_commit) {
+        return transact_try_write(in, &op, on_set);
     }
     return operation_run(in, &op, request.get ? on_set_get : on_set);
 }

@@ -20,12 +20,13 @@ struct invocation {
     uint32_t argc;
     bool must_hold;         /* The request must wait a moment, as while the node starts. */
     bool exclusive;         /* The request needs the session to itself. */
-    enum command_path path; /* This field and the next two are set by path_choose. */
+    enum command_path path; /* This field and the next three are set by path_choose. */
     enum call_order order;
     bool is_streamed;
-    bool keyed;       /* The request has exactly one key. */
-    struct bytes key; /* That key, encoded with its database, in clients->arena. */
-    bool has_options; /* The request began with RF.WITH. */
+    bool tries_commit; /* A SET with PATH_WRITE first tries to commit as a transaction. */
+    bool keyed;        /* The request has exactly one key. */
+    struct bytes key;  /* That key, encoded with its database, in clients->arena. */
+    bool has_options;  /* The request began with RF.WITH. */
     struct consistency_request consistency; /* The options of RF.WITH. */
     struct reply reply;
 };

@@ -86,6 +86,7 @@
     X(cursor_lists_no_keys, 0, "a key with a write outside the cursor is read again")              \
     /* Forwarding. */                                                                              \
     X(copy_gets_new_rank, 18, "all copies of a forwarded write have one rank")                     \
+    X(uncertain_set_is_repeated, 2, "a SET whose commit is uncertain makes no plain write")        \
     X(round_not_relayed, 18, "a replica reaches the others through the node that forwards")        \
     X(recovery_not_relayed, 18, "a voter without a quorum recovers through a third member")        \
     X(unreachable_voter_awaited, 18, "an attempt gives up a voter behind a cut link")              \

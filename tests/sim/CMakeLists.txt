@@ -23,6 +23,7 @@ if(TARGET ringfort-sim)
   add_test(NAME sim_sparse COMMAND ringfort-sim --seed 1 --runs 4 --aim sparse)
   add_test(NAME sim_unsynced COMMAND ringfort-sim --seed 1 --runs 5 --aim unsynced)
   add_test(NAME sim_unwritten COMMAND ringfort-sim --seed 1 --runs 20 --aim unwritten)
+  add_test(NAME sim_paths COMMAND ringfort-sim --seed 1 --runs 8 --aim paths)
   # In other profiles, writes take time only from this seed on (draw_writes in faults/swarm.c).
   add_test(NAME sim_slow_writes COMMAND ringfort-sim --seed 10000 --runs 10)
   add_test(NAME sim_excuses COMMAND ringfort-sim --excuses ${CMAKE_SOURCE_DIR}/docs)
@@ -62,6 +63,9 @@ if(TARGET ringfort-sim)
                POWER_LOSS_BEFORE_SYNC SCAN_WAITS_FOR_WRITE WRITE_BESIDE_SYNC WRITE_HUNG QUEUE_HAS_ROOM)
     sim_regression(${mark} --aim unwritten)
   endforeach()
+  # SETs must commit beside other writes of their pipeline, and become plain writes after a conflict.
+  sim_regression(set_commits_in_pipeline --aim paths)
+  sim_regression(set_after_conflict --aim paths)
   # The default mix of seeds must compare the values of an undo, and some runs must need a complete one.
   sim_regression(UNDO_CHECKED)
   sim_regression(UNDO_COMPLETE --aim undo)

@@ -234,6 +234,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_log_hold_ignored] = true,
     [MUTANT_changes_listed_anywhere] = true,
     [MUTANT_copy_gets_new_rank] = true,
+    [MUTANT_uncertain_set_is_repeated] = true,
     [MUTANT_recovery_not_relayed] = true,
     [MUTANT_unreachable_voter_awaited] = true,
     [MUTANT_slow_quorum_is_missing] = true,

@@ -148,6 +148,11 @@ static void join(struct txn_batch *batch, struct txn_job *job, uint64_t cost)
     }
 }
 
+bool txn_batches_use_key_of(const struct txn_batches *batches, const struct txn_job *job)
+{
+    return txn_queue_has_any(&batches->queue, job->keys, job->keys_count);
+}
+
 void txn_batches_add(struct txn_batches *batches, struct txn_job *job)
 {
     uint64_t cost = txn_cost(job->keys_count, job->size);
@@ -757,6 +762,22 @@ static bool act_on_refusal(struct txn_batch *batch, struct txn_job *job)
     return true;
 }
 
+/* End a job that makes no further attempt after a conflict. Return true if it has left the batch.
+ */
+static bool gives_up(struct txn_batch *batch, struct txn_job *job)
+{
+    const struct txn_batch_hooks *hooks = &batch->batches->hooks;
+
+    if (batch->attempt.outcome != OUTCOME_CONFLICT || !txn_job_tries_once(job)) {
+        return false;
+    }
+    end_attempt(batch);
+    list_remove(&job->link);
+    fail_job(batch, job);
+    hooks->on_finish(hooks->context, job, false /* contended */);
+    return true;
+}
+
 /* -- Running. */
 
 /* Return false if the batch has finished, or must wait. */
@@ -817,8 +838,10 @@ static void on_attempt_end(struct txn_batch *batch)
     bool has_shrunk = false;
 
     LIST_FOR_SAFE (item, after, &batch->jobs) {
-        charge_attempt(batch, job_at(item));
-        has_shrunk |= batch->attempt.has_refusals && act_on_refusal(batch, job_at(item));
+        struct txn_job *job = job_at(item);
+        charge_attempt(batch, job);
+        has_shrunk |=
+            (batch->attempt.has_refusals && act_on_refusal(batch, job)) || gives_up(batch, job);
     }
     if (has_shrunk) {
         go_on(batch);

@@ -55,6 +55,8 @@ struct txn_batches {
 void txn_batches_init(struct txn_batches *batches);
 /* Free all batches, without calling a hook. Their jobs are unlinked and remain the caller's. */
 void txn_batches_release(struct txn_batches *batches);
+/* Return true if a batch uses a key of `job`, which is in none itself. */
+bool txn_batches_use_key_of(const struct txn_batches *batches, const struct txn_job *job);
 /* Add a job to a batch. While the job is TXN_JOB_QUEUED, the caller may unlink it again. */
 void txn_batches_add(struct txn_batches *batches, struct txn_job *job);
 /* Begin a turn of the event loop: a few of the batches that have yielded become ready. */

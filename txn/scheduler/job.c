@@ -279,6 +279,11 @@ bool txn_job_is_in_doubt(const struct txn_job *job)
     return job->route == TXN_ROUTE_REPEAT || job->route == TXN_ROUTE_INQUIRY;
 }
 
+bool txn_job_tries_once(const struct txn_job *job)
+{
+    return job->tries_once && !txn_job_is_in_doubt(job);
+}
+
 void txn_job_settle(struct txn_job *job)
 {
     if (!list_empty(&job->open)) {
@@ -470,6 +475,7 @@ struct message_txn_forward txn_job_to_message(const struct txn_job *job, struct 
                                         .started_ms = job->started_ms,
                                         .read_only = job->read_only,
                                         .has_script = job->has_script,
+                                        .tries_once = job->tries_once,
                                         .id = job->id,
                                         .sent_hlc = job->times.sent,
                                         .floor_hlc = job->times.floor,
@@ -485,6 +491,7 @@ struct txn_job *txn_job_from_message(const struct message_txn_forward *body)
     job->started_ms = body->started_ms;
     job->read_only = body->read_only;
     job->has_script = body->has_script;
+    job->tries_once = body->tries_once;
     job->id = arena_copy_bytes(&job->arena, body->id);
     job->times = (struct attempt_job){body->sent_hlc, body->floor_hlc, body->end_hlc};
     for (uint32_t i = 0; i < body->keys_count; i++) {

@@ -100,7 +100,8 @@ struct txn_job {
     struct pending_request pending;
     uint64_t suspects_until_ns; /* The job may be suspended until this time. */
     bool read_only, has_script;
-    bool runs_long; /* A script has run for LONG_SCRIPT_MS, here or at a peer. */
+    bool tries_once; /* txn_request.tries_once. See txn_job_tries_once. */
+    bool runs_long;  /* A script has run for LONG_SCRIPT_MS, here or at a peer. */
     enum txn_job_route route;
     struct bytes id;              /* As key_of_job makes it. Empty if the job has none. */
     struct attempt_job times;     /* With `id`. */
@@ -157,6 +158,9 @@ bool txn_job_is_bulk(const struct txn_job *job);
 void txn_job_pin(struct txn_job *job);
 /* Return true if the route is TXN_ROUTE_REPEAT or TXN_ROUTE_INQUIRY. */
 bool txn_job_is_in_doubt(const struct txn_job *job);
+/* Return true if the job must end instead of waiting or being tried again. A job that is in doubt
+ * goes on, because its caller could not act on a failure. */
+bool txn_job_tries_once(const struct txn_job *job);
 /* Record that no peer can commit the job any more. At the job's origin, this ends the doubt and
  * gives up the id. */
 void txn_job_settle(struct txn_job *job);

@@ -47,6 +47,16 @@ struct txn_queue_entry *txn_queue_find(const struct txn_queue *queue, const stru
     return best != NULL && best->sequence >= sequence_min ? best : NULL;
 }
 
+bool txn_queue_has_any(const struct txn_queue *queue, const struct txn_key *keys, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (youngest_of(queue, keys[i].hash) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void add_dependent(struct txn_queue_entry *older, struct txn_queue_entry *entry)
 {
     ASSERT(older->sequence < entry->sequence);

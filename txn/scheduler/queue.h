@@ -37,6 +37,8 @@ void txn_queue_push(struct txn_queue *queue, struct txn_queue_entry *entry);
 /* Return the open entry that a job with these keys should join, or NULL if it needs a new one. */
 struct txn_queue_entry *txn_queue_find(const struct txn_queue *queue, const struct txn_key *keys,
                                        uint32_t count);
+/* Return true if an entry uses one of these keys. */
+bool txn_queue_has_any(const struct txn_queue *queue, const struct txn_key *keys, uint32_t count);
 /* Add keys to an entry that txn_queue_find has just returned for them, or to the youngest entry. */
 void txn_queue_add_keys(struct txn_queue *queue, struct txn_queue_entry *entry,
                         const struct txn_key *keys, uint32_t count);

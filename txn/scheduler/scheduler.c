@@ -227,6 +227,10 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
             program->partition = 0; /* It is from a peer. */
         }
     }
+    if (job->tries_once && job->origin.member == QUORUM_MEMBER_NONE &&
+        job->programs[0].outcome == OUTCOME_CONFLICT) {
+        txn_write_choice_on_conflict(&scheduler->write_choice, job->keys[0].key);
+    }
     txn_job_charge(job, scheduler->env->now.ns);
     reply.waits = job->stopwatch.waits;
     if (job->has_script && job->stream != 0 && !MUTANT(script_fails_its_job)) {
@@ -272,7 +276,7 @@ static bool has_only_outcome(const struct txn_job *job, enum outcome outcome)
 static bool awaits_memory(const struct txn_scheduler *scheduler, const struct txn_job *job)
 {
     if (!has_only_outcome(job, OUTCOME_NO_MEMORY) || job->origin.member != QUORUM_MEMBER_NONE ||
-        job->deadline_ns <= scheduler->env->now.ns) {
+        job->deadline_ns <= scheduler->env->now.ns || txn_job_tries_once(job)) {
         return false;
     }
     LIST_FOR (item, &scheduler->jobs) {
@@ -288,7 +292,7 @@ static bool awaits_memory(const struct txn_scheduler *scheduler, const struct tx
 static bool may_be_suspended(const struct env *env, const struct txn_job *job)
 {
     return env->now.ns < MIN(job->suspects_until_ns, job->deadline_ns) &&
-           env->drain_ns == UINT64_MAX;
+           env->drain_ns == UINT64_MAX && !txn_job_tries_once(job);
 }
 
 /* Return true if no program found a quorum, and a replica that was missing may return soon. */
@@ -606,6 +610,10 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
         forward_job(scheduler, job, target);
         return;
     }
+    if (txn_job_tries_once(job) && txn_batches_use_key_of(&scheduler->batches, job)) {
+        fail(scheduler, job, OUTCOME_CONFLICT);
+        return;
+    }
     txn_batches_add(&scheduler->batches, job);
     for (uint32_t i = 0; i < job->programs_count; i++) {
         if (job->programs[i].reports_batch) {
@@ -830,6 +838,8 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     struct env *env = scheduler->env;
     enum outcome refusal = admit(scheduler, request);
 
+    ASSERT(!request->tries_once || request->keys_count == 1);
+    ASSERT(!request->tries_once || request->stream == 0);
     env_note_request(env);
     if (refusal != OUTCOME_DONE) {
         deliver(env, &waiter, &(struct txn_result){.outcome = refusal});
@@ -860,6 +870,7 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     job->suspects_until_ns = env->now.ns + job->timeout_ms * NS_PER_MS;
     job->stream = stream;
     job->has_fixed_deadline = request->has_fixed_deadline;
+    job->tries_once = request->tries_once;
     adopt(scheduler, job, first_deadline_ns(env, job));
     if (stream != 0) {
         map_set(&scheduler->streams, stream, job);
@@ -993,6 +1004,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
         .turn = {.fire = on_turn, .context = scheduler},
     };
     txn_routes_init(&scheduler->routes, vnodes);
+    txn_write_choice_init(&scheduler->write_choice, protocol);
     txn_reservations_init(&scheduler->reservations, env,
                           (struct txn_reservation_hooks){start_op, on_reservation_end, scheduler});
     txn_batches_init(&scheduler->batches);
@@ -1017,5 +1029,6 @@ void txn_scheduler_release(struct txn_scheduler *scheduler)
     timer_cancel(scheduler->env->timers, &scheduler->turn);
     map_release(&scheduler->streams);
     txn_reservations_release(&scheduler->reservations);
+    txn_write_choice_release(&scheduler->write_choice);
     txn_routes_release(&scheduler->routes);
 }

@@ -1,8 +1,8 @@
 /* txn/scheduler/scheduler.h - takes a transaction from its start to its result.
  *
  * The scheduler admits a request, turns it into a job, and either adds the job to a local batch
- * (batch.h) or forwards it to another node (route.h). Conflicts are retried, so a caller never sees
- * one. docs/internals/scheduling.md describes the design.
+ * (batch.h) or forwards it to another node (route.h). Conflicts are retried, so a caller sees
+ * one only with txn_request.tries_once. docs/internals/scheduling.md describes the design.
  *
  * A job is applied at most once. A peer that is sent a job has it for a fixed term, and then
  * returns it. If the peer is lost or its commit is uncertain, the node of the client repeats the
@@ -15,6 +15,7 @@
 #include "txn/scheduler/batch.h"
 #include "txn/scheduler/reservation.h"
 #include "txn/scheduler/route.h"
+#include "txn/scheduler/write_choice.h"
 
 struct coordinator;
 
@@ -25,6 +26,7 @@ struct txn_scheduler {
     struct txn_routes routes;
     struct txn_reservations reservations;
     struct txn_batches batches;
+    struct txn_write_choice write_choice;
 
     struct list jobs;            /* All jobs, oldest first. */
     struct list incoming;        /* Jobs to be routed. */

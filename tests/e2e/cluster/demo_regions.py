@@ -34,6 +34,17 @@ def a_global_read_takes_a_round_trip(cluster):
             check(1000 * (time.monotonic() - begin) >= ROUND_TRIP_MS, "the read has waited for the other region")
 
 
+def a_small_set_is_a_commit_unless_it_has_another_level(cluster):
+    def commits_of(*command):
+        before = client.info("everything")["txn_commits"]
+        served(client, *command, f"commit:{random.random()}", "v")
+        return int(client.info("everything")["txn_commits"]) - int(before)
+
+    with cluster[0].connect(60) as client:
+        wait_until(lambda: commits_of("SET") == 1, "a SET commits")
+        check_equal(commits_of("RF.WITH", "CONSISTENCY", "quorum", "SET"), 0, "commits at the level quorum")
+
+
 def a_value_above_the_window_arrives_intact(cluster):
     value = random.randbytes(6 << 20)
     with cluster[0].connect(60) as writer, cluster[1].connect(60) as reader:
@@ -81,6 +92,7 @@ def body():
         run_steps(
             [
                 a_global_read_takes_a_round_trip,
+                a_small_set_is_a_commit_unless_it_has_another_level,
                 a_value_above_the_window_arrives_intact,
                 a_cut_stops_connections_and_gossip_until_it_is_healed,
                 a_restarted_node_is_behind_the_link_again,

@@ -536,6 +536,7 @@ void cluster_deliver(struct cluster *cluster, unsigned index, struct event *even
     }
     event->now_ns = cluster->now_ns;
     event->wall_ms = now_at(cluster, host).wall_ms;
+    event->spare_us = host->spare_us;
     if (cluster->hooks.step != NULL) {
         cluster->hooks.step(cluster, index, event, &effects);
     } else {

@@ -41,6 +41,7 @@ struct host {
     struct last_commit last_commit; /* What the next process finds in shared memory. */
     uint64_t sync_ns, scan_ns, read_ns, drop_ns;
     uint64_t turn_ns;       /* Events are handled at multiples of this time, or at once if 0. */
+    uint32_t spare_us;      /* As in struct event. With 0, the node counts as saturated. */
     int64_t skew_ms;        /* The error of the wall clock. */
     uint8_t feature_level;  /* The highest one that the next process supports. */
     uint64_t busy_until_ns; /* Events and timers wait until then. */

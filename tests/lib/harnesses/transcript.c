@@ -541,6 +541,11 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
         host->turn_ns = (uint64_t)value * NS_PER_MS;
         return true;
     }
+    if (line_is(line, "spare", 3) && number_of(line->words[2], 0, 1000, &value)) {
+        print_line(world, "%s has %lld ms to spare", it->name, (long long)value);
+        host->spare_us = (uint32_t)value * 1000;
+        return true;
+    }
     if (line_is(line, "pause", 3) && number_of(line->words[2], 1, 100000, &value)) {
         print_line(world, "%s stands still for %lld ms", it->name, (long long)value);
         cluster_pause(&world->cluster, node, world->cluster.now_ns + (uint64_t)value * NS_PER_MS);

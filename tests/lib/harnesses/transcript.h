@@ -44,6 +44,7 @@
  *     wipe n2                   lose power and the whole disk
  *     pause n2 3000             pause the process, as with SIGSTOP
  *     busy n2 7                 set the duration of each event loop iteration
+ *     spare n2 20               set the idle time that the node has to spare (default 0: saturated)
  *     skew n2 -300              set the wall clock offset
  *     older n3                  emulate a version without SERVER_QUERY and REFUSE_UNREADABLE
  *     join n1 | join n1 n4      have n1 admit a new node, as a replacement for n4; `start` runs it

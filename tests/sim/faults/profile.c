@@ -1328,6 +1328,37 @@ static void profile_fills(struct swarm *swarm, struct prng *prng, bool any_shape
     swarm->moves_gap_ns = moves ? (5 + prng_below(prng, 50)) * NS_PER_MS : 0;
 }
 
+/* Round trips are long enough for a SET to commit, but a node has time to spare only now and then.
+ * The faults are seconds apart and the load is light, because a SET does not commit beside a failed
+ * replica or on a contended key. */
+static void profile_paths(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {5, 5, 3, 3}, {4, 4, 2, 3}};
+    uint64_t delay_ns = PICK(prng, 2, 10, 40) * NS_PER_MS;
+
+    if (any_shape) {
+        swarm->shape = SHAPES[prng_below(prng, ARRAY_COUNT(SHAPES))];
+    }
+    only_keys(swarm, KEY_PLAIN, 8);
+    swarm->keys[KEY_EXPIRY] = 2;
+    swarm->one_slot = prng_chance(prng, 3);
+    only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_PAUSE |
+                           1U << FAULT_PARTITION | 1U << FAULT_RESET | 1U << FAULT_STALL |
+                           1U << FAULT_CLIENT);
+    swarm_give_capacity(swarm);
+    busy(swarm, 800);
+    swarm->load_ns = 30 * NS_PER_SECOND;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    swarm->pipeline_max = 4;
+    swarm->write_percent = 60;
+    swarm->down_max = 1;
+    swarm->faults_from_ns = swarm->faults_gap_ns = 3 * NS_PER_SECOND;
+    swarm->outage_ns = PICK(prng, 100, 1500) * NS_PER_MS;
+    swarm->net = (struct delay){delay_ns - delay_ns / 8, delay_ns, 1, 0};
+    swarm->disk_sync = (struct delay){500 * NS_PER_US, NS_PER_MS, 1, 0};
+    swarm->spare_percent = (unsigned)PICK(prng, 50, 100);
+}
+
 /* The weight of a profile is its share of the seeds of a campaign, and is at least 1.
  *
  * `random` has the largest share, because only its runs combine all workloads with large clusters,
@@ -1399,6 +1430,7 @@ static const struct {
     [PROFILE_UNSYNCED] = {"unsynced", 1, profile_unsynced},
     [PROFILE_UNWRITTEN] = {"unwritten", 2, profile_unwritten},
     [PROFILE_FILLS] = {"fills", 3, profile_fills},
+    [PROFILE_PATHS] = {"paths", 2, profile_paths},
 };
 
 const char *profile_name(enum profile profile)

@@ -73,6 +73,7 @@ enum profile {
     PROFILE_BRIDGE,          /* One node fails, and so does the link between two others. */
     PROFILE_UNWRITTEN,       /* Writes are slow or hang, and nodes crash before they end. */
     PROFILE_FILLS,           /* Empty vnodes are filled while nodes crash. */
+    PROFILE_PATHS,           /* Pipelined SETs of the same keys are commits and plain writes. */
     PROFILES_COUNT,
 };
 

@@ -583,6 +583,17 @@ static void draw_fills(struct swarm *swarm)
     }
 }
 
+/* Let SETs take both paths in three runs of four. In the fixed seeds, all nodes count as saturated
+ * unless their profile says otherwise. */
+static void draw_spare_time(struct swarm *swarm)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x5350415245ULL);
+    if (swarm->seed >= FIXED_SEEDS_END && swarm->spare_percent == 0) {
+        swarm->spare_percent = (unsigned)PICK(&prng, 0, 50, 100, 100);
+    }
+}
+
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
 {
     struct prng prng;
@@ -642,6 +653,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     }
     draw_writes(swarm);
     draw_fills(swarm);
+    draw_spare_time(swarm);
     cut_down(swarm, options);
     ASSERT(swarm->shape.nodes <= SIM_NODES_MAX);
 }

@@ -169,7 +169,8 @@ struct swarm {
     uint64_t link_bytes_per_s;  /* Between two nodes, except within a region; 0 for no limit. */
     unsigned split_one_in;      /* One delivery in this many is split. */
     unsigned turn_events_max;
-    uint64_t turn_ns; /* Longest duration of an event loop iteration. */
+    uint64_t turn_ns;       /* Longest duration of an event loop iteration. */
+    unsigned spare_percent; /* The events at which a node has time to spare, so a SET may commit. */
     unsigned disk_miss_percent;
     bool disk_late; /* A slow read may see commits made while it was queued. */
     bool slow_reads;

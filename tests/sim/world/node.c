@@ -472,6 +472,9 @@ void node_deliver(struct sim *sim, unsigned index, struct event *event)
     ASSERT(node->paused_until_ns <= sim->now_ns);
     event->now_ns = node_mono_ns(sim, node);
     event->wall_ms = node_wall_ms(sim, index);
+    if (sim->swarm.spare_percent > 0 && percent(&sim->prng, sim->swarm.spare_percent)) {
+        event->spare_us = 1; /* More would lengthen the turns of users. */
+    }
     note_wall(sim, event->wall_ms);
     trace_event(&sim->trace, sim->now_ns, index, event);
     node_step(node->core, event, &effects);

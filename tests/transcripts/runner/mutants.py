@@ -22,6 +22,7 @@ KILLED_BY = {
     "changes_flush_ignored": "a_flush_resets_its_database",
     "changes_listed_anywhere": "a_listing_changes_its_replica",
     "copy_gets_new_rank": "a_forwarded_set_takes_effect_once",
+    "uncertain_set_is_repeated": "an_uncertain_commit_is_not_repeated",
     "round_not_relayed": "replicas_reach_each_other_through_the_client_node",
     "recovery_not_relayed": "voters_recover_through_a_third_node",
     "unreachable_voter_awaited": "a_coordinator_behind_a_cut_link_releases_its_locks",
