@@ -21,7 +21,7 @@
 
 enum {
     SWEEP_PERIOD_MS = 10,   /* The pause between scans while there is work. */
-    SWEEP_LATE_MS = 1,      /* The pause while work is left over. */
+    SWEEP_LATE_MS = 1,      /* The pause after each KEYS_SHARE keys while work is left over. */
     SWEEP_FAILED_MS = 1000, /* The pause after a failed scan. */
     SWEEP_IDLE_MS = 250,    /* The polling interval while nothing is due. */
 };
@@ -29,7 +29,7 @@ enum {
 enum {
     KEYS_SHARE =
         256, /* The keys of a batch beyond its credit. Each may cause a read and a write. */
-    KEYS_SHARE_BESIDE_CLIENTS = 64, /* These take less time than the pause that follows them. */
+    KEYS_SHARE_BESIDE_CLIENTS = 64, /* A client may have to wait for a whole batch. */
     CREDIT_MAX = 2048,              /* Of each lane. */
     KEYS_FEW = 32, /* The loads of sweep_key, and the least credit that is worth a batch. */
     BUSY_MS = 200, /* Clients count as active for this long after a request. */
@@ -412,6 +412,12 @@ static uint64_t pause_after_batch_ns(struct sweep *sweep)
         throttle_delays_clients(sweep->env)) {
         return MAX(took_ns * loads / batch->visits, SWEEP_LATE_MS * NS_PER_MS);
     }
+    /* Small batches let the requests of clients pass between them. They share one pause, or the
+     * pauses would take most of the time of a mass expiry. */
+    if (sweep->reader.more && !is_throttled(sweep, batch->lane) &&
+        sweep->unpaused_visits < KEYS_SHARE) {
+        return 1;
+    }
     /* Each partition has its own backlog, whose last batch is often tiny. A full pause after each
      * would leave the sweep mostly idle. */
     bool hurries = sweep->reader.more || batch->lane == SWEEP_BACKLOGS ||
@@ -426,7 +432,12 @@ static void on_batch_end(void *context, enum err err)
     uint64_t now_ns = sweep->env->now.ns;
     uint32_t deletes = sweep->deletes > DELETES_WINDOW ? unpaid(sweep, batch->deletes) : 0;
 
-    sweep->resume_ns = now_ns + pause_after_batch_ns(sweep);
+    sweep->unpaused_visits += batch->visits;
+    uint64_t pause_ns = pause_after_batch_ns(sweep);
+    if (pause_ns >= SWEEP_LATE_MS * NS_PER_MS) {
+        sweep->unpaused_visits = 0;
+    }
+    sweep->resume_ns = now_ns + pause_ns;
     if (is_throttled(sweep, batch->lane) && unpaid(sweep, batch->visits) > 0) {
         throttle_charge(sweep->env, batch->began_ns);
         throttle_end(&sweep->stream, unpaid(sweep, batch->visits) * THROTTLE_LOOKUP_UNITS);

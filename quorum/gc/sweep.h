@@ -54,11 +54,12 @@ struct sweep {
     struct timer timer; /* Starts the next scan. */
 
     struct due_reader reader;
-    uint32_t turn;      /* Which lane is tried first for the next batch. */
-    uint16_t partition; /* The partition whose backlog was read last. */
-    uint32_t deletes;   /* The quorum deletes in flight. */
-    uint32_t loads;     /* The records that sweep_key is loading. */
-    uint64_t resume_ns; /* No batch begins earlier. */
+    uint32_t turn;            /* Which lane is tried first for the next batch. */
+    uint16_t partition;       /* The partition whose backlog was read last. */
+    uint32_t deletes;         /* The quorum deletes in flight. */
+    uint32_t loads;           /* The records that sweep_key is loading. */
+    uint64_t resume_ns;       /* No batch begins earlier. */
+    uint32_t unpaused_visits; /* The visits since the last pause. */
 
     struct sweep_batch {
         enum sweep_lane lane;

@@ -128,7 +128,7 @@ TEST(a_key_expires_although_the_cursor_had_passed_its_time)
     txn_cluster_free(cluster);
 }
 
-/* Return the size of the next batch of expired keys, while a client is active. */
+/* Run until more keys have expired, while a client is active. Return the size of the last batch. */
 static unsigned next_batch(struct txn_cluster *cluster)
 {
     unsigned before = cluster->expired_count;
@@ -137,7 +137,7 @@ static unsigned next_batch(struct txn_cluster *cluster)
         ck_assert(get(cluster, A, "other")->ok);
         txn_cluster_run(cluster, 1);
     }
-    return cluster->expired_count - before;
+    return cluster->nodes[A].keyspace->sweep.batch.visits;
 }
 
 TEST(a_batch_grows_by_the_entries_that_writes_have_added)
@@ -192,6 +192,19 @@ TEST(mass_expiry_does_not_wait_for_clients)
 
     set_keys(cluster, 0, KEYS, 500);
     ck_assert_uint_eq(run_clients(cluster, 500 + BEGIN_MS + KEYS / KEYS_PER_MS, 0), KEYS);
+    txn_cluster_free(cluster);
+}
+
+TEST(small_batches_beside_clients_share_one_pause)
+{
+    enum { KEYS = 4000, RUN_MS = 10, KEYS_PER_PAUSE = 256 };
+    struct txn_cluster *cluster = cluster_of(1);
+
+    set_keys(cluster, 0, KEYS, 500);
+    (void)next_batch(cluster);
+    unsigned expired_count = run_clients(cluster, RUN_MS, 0);
+    ck_assert_uint_ge(expired_count, RUN_MS * KEYS_PER_PAUSE / 2);
+    ck_assert_uint_le(expired_count, RUN_MS * KEYS_PER_PAUSE);
     txn_cluster_free(cluster);
 }
 
@@ -541,7 +554,8 @@ UNIT_MAIN(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round,
           the_index_has_one_entry_for_each_key_with_a_ttl,
           a_key_expires_although_the_cursor_had_passed_its_time,
           a_batch_grows_by_the_entries_that_writes_have_added,
-          mass_expiry_does_not_wait_for_clients, mass_expiry_yields_while_the_store_stalls_writes,
+          mass_expiry_does_not_wait_for_clients, small_batches_beside_clients_share_one_pause,
+          mass_expiry_yields_while_the_store_stalls_writes,
           a_backlog_of_tombstones_yields_to_clients_and_does_not_delay_expiry,
           counters_expire_as_fast_as_their_deletes_end_with_a_replica_down,
           deletes_that_do_not_end_leave_room_for_clients,
