@@ -23,7 +23,7 @@ void resp_args_release(struct resp_args *args)
 
 static void args_add(struct resp_args *args, struct bytes item)
 {
-    ASSERT(args->count < RESP_ARGS_MAX + 1);
+    ASSERT(args->count < RESP_ARGS_MAX);
     if (args->count == args->capacity) {
         args->capacity = MAX(16U, args->capacity * 2);
         args->items = mem_resize(args->items, sizeof(*args->items) * args->capacity);
@@ -312,6 +312,9 @@ static enum resp_result scan_array(struct resp_parser *parser, const struct resp
         if ((uint64_t)parser->at + size + 2 > limits->request_max) {
             return fail(args, "request larger than max-request-bytes");
         }
+        if (limits->args_max != 0 && parser->args_count >= limits->args_max) {
+            return fail(args, "the arguments need more memory than maxmemory-clients");
+        }
         if (in.size - parser->at < size + 2) {
             return RESP_MORE;
         }
@@ -321,6 +324,7 @@ static enum resp_result scan_array(struct resp_parser *parser, const struct resp
         parser->at += size + 2;
         parser->bulk_size = -1;
         parser->args_left--;
+        parser->args_count++;
     }
     return RESP_REQUEST;
 }

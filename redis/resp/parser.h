@@ -13,8 +13,8 @@
 #include "base/bytes.h"
 
 enum {
-    RESP_LINE_MAX = 64 * 1024,             /* Longest inline request or length line. */
-    RESP_ARGS_MAX = 1024 * 1024,           /* Arguments of one request. */
+    RESP_LINE_MAX = 64 * 1024, /* Longest inline request or length line. */
+    RESP_ARGS_MAX = INT32_MAX, /* As in Redis. No request of `request_max` bytes has so many. */
     RESP_UNAUTHENTICATED_ARGS_MAX = 10,    /* Arguments of one request before AUTH. */
     RESP_UNAUTHENTICATED_BULK_MAX = 16384, /* Longest argument before AUTH. */
     RESP_BULK_MAX = 512 * 1024 * 1024,     /* The default limit of Redis. */
@@ -25,11 +25,13 @@ struct resp_limits {
     bool authenticated;
     uint64_t bulk_max;    /* Longest argument in bytes. */
     uint64_t request_max; /* Longest request in bytes, framing included. */
+    uint64_t args_max;    /* The arguments whose lists fit into memory; 0: no limit. */
 };
 
 struct resp_parser {
     size_t at;         /* Bytes of the request that have been scanned. */
     int64_t args_left; /* Arguments remaining; 0 while the first line is incomplete. */
+    size_t args_count; /* Complete arguments among the scanned bytes. */
     int64_t bulk_size; /* Size of the current argument; -1 until its length is read. */
 };
 

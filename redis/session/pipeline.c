@@ -88,6 +88,9 @@ static bool is_full(const struct session *session)
            session->backlog.unread_bytes > 0 || output_event_bytes(session) > limit;
 }
 
+/* Even the lowest maxmemory-clients must admit the CONFIG SET that raises it. */
+enum { ARGS_MEMORY_MIN = 1024 * 1024 };
+
 static struct resp_limits parser_limits(const struct session *session)
 {
     const struct options *options = session->clients->options;
@@ -99,6 +102,12 @@ static struct resp_limits parser_limits(const struct session *session)
         .request_max = options->max_request_bytes,
     };
 
+    /* The parser lists the arguments, and the command may list them again, before any memory is
+     * claimed. For empty arguments, each list is larger than the request. */
+    if (options->clients_max_bytes != 0) {
+        limits.args_max =
+            MAX(options->clients_max_bytes, (uint64_t)ARGS_MEMORY_MIN) / (2 * sizeof(struct bytes));
+    }
     /* A script, or a series of commands, can store more than one request may carry. The encoding
      * of an element of 8 MB can take six times its size. */
     if (session->mode.bulk_load) {

@@ -228,7 +228,8 @@ static bool add_command(struct replication_stream *stream, struct unit *unit, st
 enum resp_result replication_stream_next(struct replication_stream *stream, struct bytes input,
                                          struct arena *arena, struct buf *out)
 {
-    static const struct resp_limits LIMITS = {true, UINT32_MAX, UINT32_MAX};
+    static const struct resp_limits LIMITS = {
+        .authenticated = true, .bulk_max = UINT32_MAX, .request_max = UINT32_MAX};
     struct unit unit = {.database = stream->database};
     size_t at = 0, out_size = out->size;
     enum resp_result result;

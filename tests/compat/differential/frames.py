@@ -1,8 +1,7 @@
 """Compares how both servers parse corrupted requests, including the error messages.
 
 Deliberate differences are excluded. Ringfort ends an inline request at a zero byte, where Redis
-waits for more input. It rejects more than 1048576 arguments (Redis: 2147483647) and lengths above
-64 MB (Redis: 512 MB).
+waits for more input. It rejects lengths above 64 MB (Redis: 512 MB).
 """
 
 import random

@@ -52,6 +52,16 @@ def several_clients_write_large_elements_at_once(cluster):
         )
 
 
+def only_bytes_and_memory_limit_the_arguments(cluster):
+    with cluster[2].connect(120) as client:
+        check_equal(client.call("RPUSH", "many", *[""] * 1100000), 1100000, "RPUSH")
+        check_equal(client.call("CONFIG", "SET", "maxmemory-clients", "16mb"), "OK", "CONFIG SET")
+        reply = client.call("EXISTS", *["k"] * 100000)
+        check("more memory than three quarters" in str(reply), f"EXISTS: {reply}")
+        check_equal(client.call("EXISTS", "many"), 1, "the next command")
+        check_equal(client.call("CONFIG", "SET", "maxmemory-clients", "1gb"), "OK", "CONFIG SET")
+
+
 def large_replies_wait_for_memory_and_for_their_client(cluster):
     """Together, the reads exceed both the memory budget and client-output-max-bytes."""
     with cluster[0].connect(120) as client:
@@ -72,6 +82,7 @@ def body():
             [
                 the_largest_value_passes_through_multi_and_a_script,
                 several_clients_write_large_elements_at_once,
+                only_bytes_and_memory_limit_the_arguments,
                 large_replies_wait_for_memory_and_for_their_client,
             ],
             cluster,

@@ -78,7 +78,7 @@ static const struct {
     {"*01\r\n", "!Protocol error: invalid multibulk length"},
     {"* 1\r\n", "!Protocol error: invalid multibulk length"},
     {"*99999999999999999999\r\n", "!Protocol error: invalid multibulk length"},
-    {"*1048577\r\n", "!Protocol error: invalid multibulk length"},
+    {"*2147483648\r\n", "!Protocol error: invalid multibulk length"},
     {"*1\r\nPING\r\n", "!Protocol error: expected '$', got 'P'"},
     {"*1\r\n\r\n", "!Protocol error: expected '$', got ' '"},
     {"*1\r\n\v\r\n", "!Protocol error: expected '$', got '\v'"},
@@ -248,11 +248,14 @@ TEST(argument_limits_are_lower_before_auth)
         enum resp_result result;
         const char *message;
     } CASES[] = {
-        {true, "*1048576\r\n", RESP_MORE, NULL},
-        {true, "*1048577\r\n", RESP_ERROR, "Protocol error: invalid multibulk length"},
+        {true, "*2147483647\r\n", RESP_MORE, NULL},
+        {true, "*2147483648\r\n", RESP_ERROR, "Protocol error: invalid multibulk length"},
         {true, "*1\r\n$1023\r\n", RESP_MORE, NULL},
         {true, "*1\r\n$1024\r\n", RESP_MORE, NULL},
         {true, "*1\r\n$1025\r\n", RESP_ERROR, "Protocol error: invalid bulk length"},
+        {true, "*3\r\n$0\r\n\r\n$0\r\n", RESP_MORE, NULL},
+        {true, "*3\r\n$0\r\n\r\n$0\r\n\r\n$0\r\n", RESP_ERROR,
+         "Protocol error: the arguments need more memory than maxmemory-clients"},
         {false, "*10\r\n", RESP_MORE, NULL},
         {false, "*11\r\n", RESP_ERROR, "Protocol error: unauthenticated multibulk length"},
     };
@@ -260,6 +263,7 @@ TEST(argument_limits_are_lower_before_auth)
         struct resp_limits limits = LIMITS;
         struct buf in;
         limits.authenticated = CASES[i].authenticated;
+        limits.args_max = 2;
         buf_init(&in, 1 << 20);
         buf_put_bytes(&in, bytes_of(CASES[i].in));
         check(&limits, &in, CASES[i].result, CASES[i].message);
