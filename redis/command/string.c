@@ -135,7 +135,10 @@ enum run run_set(struct invocation *in)
         !operation_check_value(in, op.value.size)) {
         return RUN_REPLIED;
     }
-    if (in->tries_commit) {
+    /* A time in the past deletes the key. Only a write can also return the old value. */
+    if (op.expiry_ms != 0 && op.expiry_ms <= in->clients->now.wall_ms && !request.get) {
+        op = operation_for_request(in, OP_DEL);
+    } else if (in->tries_commit) {
         return transact_try_write(in, &op, on_set);
     }
     return operation_run(in, &op, request.get ? on_set_get : on_set);

@@ -116,6 +116,7 @@
 #define RESTORE .reporting.restore = true
 #define MONITOR_AFTER .reporting.monitor_after = true
 #define NO_SLOWLOG .reporting.no_slowlog = true
+#define NO_ACL_LOG .reporting.no_acl_log = true
 #define SCRIPT .transaction.script = true
 #define OTHER_DATABASE .transaction.other_database = true
 #define KEY_PATTERNS .transaction.key_patterns = true

@@ -163,7 +163,7 @@
      "[section:string...]", PATH_HANDLER, run_info, 0},
     {"lastsave", 1, {NONE}, "loading stale fast", "admin fast dangerous", 0, 0, 0, NULL,
      "nondeterministic_output", "1.0.0", "server",
-     "Returns 0, because Ringfort writes no RDB files by itself.",
+     "Returns the Unix time of the latest complete backup, or 0 if there is none.",
      "", PATH_HANDLER, run_lastsave, 0},
     {"latency", -2, {CONTAINER}, "", "slow", 0, 0, 0, NULL, "", "2.8.13", "server",
      "Reports how long commands take on this node.",

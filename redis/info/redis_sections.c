@@ -316,9 +316,11 @@ void redis_sections_put_persistence(struct clients *clients, struct buf *out)
     if (loading) {
         buf_printf(out, "loading_eta_seconds:1\r\n");
     }
-    buf_printf(out, "async_loading:0\r\nrdb_changes_since_last_save:0\r\n"
-                    "rdb_bgsave_in_progress:0\r\nrdb_last_save_time:0\r\n"
-                    "rdb_last_bgsave_status:ok\r\n");
+    buf_printf(out,
+               "async_loading:0\r\nrdb_changes_since_last_save:0\r\n"
+               "rdb_bgsave_in_progress:0\r\nrdb_last_save_time:%llu\r\n"
+               "rdb_last_bgsave_status:ok\r\n",
+               (unsigned long long)(view->backup_ms / 1000));
     buf_printf(out, "aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0\r\n"
                     "aof_last_bgrewrite_status:ok\r\naof_last_write_status:ok\r\n");
     put_constants(out, PERSISTENCE);

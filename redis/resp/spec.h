@@ -62,6 +62,8 @@ struct command_traits {
         bool restore;       /* The keyspace event is "restore" instead of "set". */
         bool monitor_after; /* MONITOR shows the command after it has run, as in Redis. */
         bool no_slowlog;    /* Never in SLOWLOG, which shows EXEC's commands instead. */
+        /* Clients send it unasked, and Redis does not know it, so ACL LOG shows no denial. */
+        bool no_acl_log;
     } reporting;
     struct {
         /* EVAL, FCALL and their kin: may use undeclared keys, and checks the user's permissions for

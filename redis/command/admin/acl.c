@@ -25,7 +25,9 @@ bool acl_authorize(struct invocation *in)
     case ACL_ALLOWED:
         return true;
     case ACL_DENIED_COMMAND:
-        acl_log_add(in, denial, session->user->name, bytes_of(in->command->name));
+        if (!in->command->traits.reporting.no_acl_log) {
+            acl_log_add(in, denial, session->user->name, bytes_of(in->command->name));
+        }
         reply_error_printf(&in->reply,
                            "NOPERM User %.*s has no permissions to run the '%s' command",
                            invocation_quoted_size(session->user->name, 128),

@@ -47,7 +47,7 @@ enum run run_replicaof(struct invocation *in)
 
 enum run run_lastsave(struct invocation *in)
 {
-    reply_integer(&in->reply, 0); /* No snapshot was ever written. */
+    reply_integer(&in->reply, (int64_t)(clients_view(in->clients)->backup_ms / 1000));
     return RUN_REPLIED;
 }
 

@@ -10,7 +10,7 @@
 enum run run_role(struct invocation *in);
 /* REPLICAOF and SLAVEOF host port: reply with OK to NO ONE. Any other master is an error. */
 enum run run_replicaof(struct invocation *in);
-/* LASTSAVE: reply with 0. */
+/* LASTSAVE: reply with the time of the latest complete backup in Unix seconds, or with 0. */
 enum run run_lastsave(struct invocation *in);
 /* SAVE (variant 0), BGSAVE (1) and BGREWRITEAOF (2): always reply with an error. */
 enum run run_save(struct invocation *in);

@@ -101,7 +101,22 @@ bool string_parse_set(const struct command *command, const struct bytes *argv, u
     return parse_set_options(argv, argc, 3, request);
 }
 
-/* Replace the value of `key`, with the TTL that `request` asks for. */
+static bool has_expired(const struct data_call *call, const struct txn_value *value)
+{
+    return value->expiry_ms != 0 && value->expiry_ms <= call->context->now_ms;
+}
+
+/* Delete a key that has been read, and publish that if it existed. */
+static void delete_key(struct data_call *call, const struct data_key *key)
+{
+    data_delete(call, key);
+    if (key->found) {
+        data_notify(call, NOTIFY_GENERIC, "del", key);
+    }
+}
+
+/* Replace the value of `key`, with the TTL that `request` asks for. As in Redis, MSETEX publishes
+ * "expire" before "set", and the other commands after it. */
 static void store(struct data_call *call, const struct set_request *request, struct data_key key,
                   struct txn_value value)
 {
@@ -111,8 +126,12 @@ static void store(struct data_call *call, const struct set_request *request, str
     data_notify_replaced(call, &key, VALUE_STRING);
     key.value = value;
     string_value_put(call, &key);
+    bool is_msetex = call->command->apply == apply_msetex;
+    if (request->unit != EXPIRY_NONE && is_msetex) {
+        data_notify(call, NOTIFY_GENERIC, "expire", &key);
+    }
     data_notify(call, NOTIFY_STRING, "set", &key);
-    if (request->unit != EXPIRY_NONE) {
+    if (request->unit != EXPIRY_NONE && !is_msetex) {
         data_notify(call, NOTIFY_GENERIC, "expire", &key);
     }
 }
@@ -135,9 +154,10 @@ void apply_set(struct data_call *call)
         return;
     }
     if (!request.get && !compares(request.condition)) {
-        old.key = request.condition != SET_ALWAYS || request.keep_expiry
-                      ? data_get(call, call->argv[1], DATA_METADATA)
-                      : data_get_for_overwrite(call, call->argv[1]);
+        old.key =
+            request.condition != SET_ALWAYS || request.keep_expiry || has_expired(call, &value)
+                ? data_get(call, call->argv[1], DATA_METADATA)
+                : data_get_for_overwrite(call, call->argv[1]);
     } else if (!string_value_open(call, call->argv[1], request.get ? DATA_LOOKUP : 0, &old)) {
         return;
     }
@@ -155,7 +175,9 @@ void apply_set(struct data_call *call)
     } else {
         reply_null(call->reply);
     }
-    if (writes) {
+    if (writes && has_expired(call, &value)) {
+        delete_key(call, &old.key);
+    } else if (writes) {
         store(call, &request, old.key, value);
     }
 }
@@ -188,6 +210,12 @@ static void store_pairs(struct data_call *call, const struct set_request *reques
               request->keep_expiry ? data_get(call, call->argv[i], DATA_METADATA)
                                    : data_get_for_overwrite(call, call->argv[i]),
               value);
+    }
+    /* Redis stores values that have already expired. Here they delete their keys at once. */
+    for (uint32_t i = first; has_expired(call, &value) && i < end; i += 2) {
+        data_notify(call, NOTIFY_EXPIRED, "expired",
+                    &(struct data_key){.name = call->argv[i], .database = call->context->database});
+        data_charge(call, 1);
     }
     if (call->command->variant == MSET_PLAIN) {
         reply_ok(call->reply);
@@ -311,20 +339,14 @@ void apply_getdel(struct data_call *call)
         return;
     }
     string_value_reply(&string);
-    data_delete(call, &string.key);
-    if (string.key.found) {
-        data_notify(call, NOTIFY_GENERIC, "del", &string.key);
-    }
+    delete_key(call, &string.key);
 }
 
 /* Delete `key` if `deletes` is set, and reply with the number of deleted keys. */
 static void delete_if(struct data_call *call, const struct data_key *key, bool deletes)
 {
     if (deletes) {
-        data_delete(call, key);
-    }
-    if (deletes && key->found) {
-        data_notify(call, NOTIFY_GENERIC, "del", key);
+        delete_key(call, key);
     }
     reply_integer(call->reply, deletes && key->found);
 }

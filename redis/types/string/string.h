@@ -1,7 +1,8 @@
 /* redis/types/string/string.h - the commands on string values, as pure functions (data.h).
  *
  * The replies and keyspace events are those of Redis 7.2. SET IFEQ, DELIFEQ and MSETEX follow
- * Valkey 9.1, and the other comparisons Redis 8.4. */
+ * Valkey 9.1, and the other comparisons Redis 8.4. The events of MSETEX, and of SET with a time in
+ * the past, are those of Redis 8. */
 #pragma once
 
 #include "redis/types/data.h"

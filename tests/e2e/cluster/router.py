@@ -94,6 +94,8 @@ def a_backup_dials_no_router_and_its_time_reaches_every_node(cluster):
         run([cluster.binary, "backup", "-p", str(cluster[0].port), os.path.join(cluster.root, "backup")], 120)
         check_equal(connections(), before, "the connections to the router")
         wait_until(lambda: json.loads(router.call("RF.STATUS", "JSON"))["last_backup_ms"], "the router learns the time")
+        backup_s = json.loads(router.call("RF.STATUS", "JSON"))["last_backup_ms"] // 1000
+        check_equal(router.call("LASTSAVE"), backup_s, "LASTSAVE")
     check_equal(len(backup_age(cluster[0])), 1, "samples of the age")
 
 

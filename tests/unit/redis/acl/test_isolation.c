@@ -55,6 +55,19 @@ TEST(no_client_can_publish_on_a_channel_of_the_server)
 }
 END_TEST
 
+TEST(the_greeting_of_a_client_does_not_fill_the_log_of_denials)
+{
+    struct fake *fake = fake_with_app("&*");
+
+    expect_of(fake, ADMIN, "ACL SETUSER app -@connection", "+OK\r\n");
+    expect_prefix(fake, "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none", "-NOPERM");
+    expect_of(fake, ADMIN, "ACL LOG", "*0\r\n");
+    expect_prefix(fake, "CLIENT ID", "-NOPERM");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, ADMIN, "ACL LOG"), "client|id"));
+    fake_free(fake);
+}
+END_TEST
+
 TEST(keyspace_notifications_follow_the_key_patterns)
 {
     struct fake *fake = fake_with_app("&*");
@@ -348,5 +361,6 @@ UNIT_MAIN(a_malformed_command_reveals_no_other_key,
           expensive_patterns_disconnect_only_their_own_user, a_user_cannot_use_up_the_subscriptions,
           a_user_that_only_reads_cannot_store_large_code,
           no_client_can_publish_on_a_channel_of_the_server,
+          the_greeting_of_a_client_does_not_fill_the_log_of_denials,
           keyspace_notifications_follow_the_key_patterns, listings_show_only_what_the_user_may_read,
           a_user_with_some_keys_cannot_replace_shared_code)

@@ -324,13 +324,24 @@ TEST(msetex_writes_all_keys_or_none)
 {
     struct world *world = world_new();
 
-    EXPECT("MSETEX 2 a 1 b 2 NX EX 100", ":1 [new][set][expire][new][set][expire]");
+    EXPECT("MSETEX 2 a 1 b 2 NX EX 100", ":1 [new][expire][set][new][expire][set]");
     EXPECT("MSETEX 2 c 3 b 3 NX;MSETEX 2 a 3 c 3 XX;MGET a b c",
            ":0 :0 *3 $1 1 $1 2 $-1 [keymiss]");
     EXPECT("MSETEX 1 a 4 KEEPTTL;MSETEX 1 b 4;TTL a;TTL b", ":1 [set]:1 [set]:100 :-1 ");
     EXPECT("MSETEX 2 a 1 b;MSETEX 1 a 1 GET",
            "-ERR wrong number of key-value pairs -" ERROR_SYNTAX " ");
     EXPECT("BITCOUNT a 0;BITCOUNT a 1", ":3 :0 ");
+    world_free(world);
+}
+END_TEST
+
+TEST(a_time_in_the_past_has_the_events_of_redis_8)
+{
+    struct world *world = world_new();
+
+    EXPECT("SET a 1 PXAT 5;SET a 1;SET a 2 PXAT 5 GET;DEL a", "+OK +OK [new][set]$1 1 [del]:0 ");
+    EXPECT("SET a 1;MSETEX 2 a 1 b 2 PXAT 5;DEL a b",
+           "+OK [new][set]:1 [expire][set][new][expire][set][expired][expired]:0 ");
     world_free(world);
 }
 END_TEST
@@ -360,4 +371,5 @@ UNIT_MAIN(random_edits_agree_with_an_array_of_bytes, a_small_edit_uses_few_bytes
           a_paged_string_is_a_string_to_every_command, a_sketch_and_a_payload_survive_pages,
           the_checksum_of_a_large_payload_is_computed_in_steps,
           bitop_checks_the_number_of_its_sources, msetex_writes_all_keys_or_none,
+          a_time_in_the_past_has_the_events_of_redis_8,
           conditions_compare_the_value_or_the_digest_also_of_a_paged_string)
