@@ -27,7 +27,8 @@ static const char *const ERRORS[OUTCOME_END] = {
     [OUTCOME_KEYS_LIMIT] =
         "ERR the transaction uses more keys than txn-max-keys; nothing was applied",
     [OUTCOME_SIZE_LIMIT] =
-        "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
+        "ERR the transaction uses more bytes than txn-max-bytes; " ADVICE_SIZE_LIMIT
+        "; nothing was applied",
     [OUTCOME_TIME_LIMIT] = "TRYAGAIN the transaction did not commit within txn-max-time-ms, or its "
                            "node was paused or cut off; nothing was applied",
     [OUTCOME_NO_MEMORY] = ERROR_NO_MEMORY,

@@ -32,6 +32,8 @@ struct collection {
     bool has_id;           /* The descriptor exists. */
     bool is_created;       /* The collection is from collection_create, and has not been saved. */
     uint8_t replaced_type; /* With `is_created`: the type that the key has until then. */
+    bool has_temporary;    /* The collection is in the list of call->temporary. */
+    struct collection *next_temporary;
 };
 
 /* ---- Pages ---- */
@@ -58,12 +60,12 @@ void collection_fail_corrupt(struct collection *collection)
 static struct bytes key_of_page(const struct collection *collection, uint64_t page)
 {
     ASSERT(collection->has_id);
-    return page_key(data_arena(collection->call), &collection->id, page);
+    return page_key(data_temporary_arena(collection->call), &collection->id, page);
 }
 
 /* Return true if the view's copy of a page has `version`, and then set `*contents`. */
 static bool peek_page(struct data_context *context, struct bytes key, uint64_t version,
-                      struct bytes *contents)
+                      bool is_temporary, struct bytes *contents)
 {
     struct txn_value value;
     enum txn_get got;
@@ -72,7 +74,9 @@ static bool peek_page(struct data_context *context, struct bytes key, uint64_t v
         value.bytes = context->pages->read(context->pages->state, key);
         got = TXN_GET_FOUND;
     } else {
-        while ((got = txn_view_peek(data_view(context), key, &value)) == TXN_GET_NOT_LOADED ||
+        struct txn_view *view = data_view(context);
+        while ((got = is_temporary ? txn_view_peek_temporary(view, key, &value)
+                                   : txn_view_peek(view, key, &value)) == TXN_GET_NOT_LOADED ||
                got == TXN_GET_FAILED) {
             data_suspend(context);
         }
@@ -86,19 +90,19 @@ static bool peek_page(struct data_context *context, struct bytes key, uint64_t v
     return true;
 }
 
-static struct bytes read_page(void *state, uint64_t page, uint64_t version)
+static struct bytes load_page(struct collection *collection, uint64_t page, uint64_t version,
+                              bool is_temporary)
 {
-    struct collection *collection = state;
     struct data_context *context = collection->call->context;
     struct bytes key = key_of_page(collection, page), contents;
 
     data_charge(collection->call, PAGE_WORK);
-    if (!peek_page(context, key, version, &contents)) {
+    if (!peek_page(context, key, version, is_temporary, &contents)) {
         if (context->pages != NULL) {
             collection_fail_corrupt(collection); /* A snapshot has no stale pages. */
         }
         txn_view_reload(context->view, key);
-        if (!peek_page(context, key, version, &contents)) {
+        if (!peek_page(context, key, version, is_temporary, &contents)) {
             /* The head is stale, or a commit is still in progress. The validation of both then
              * fails, and the transaction is repeated. Only real corruption reaches the client. */
             struct txn_value ignored;
@@ -110,12 +114,41 @@ static struct bytes read_page(void *state, uint64_t page, uint64_t version)
     }
     /* The view keeps a loaded record even if a save replaces it, but not a written one. */
     if (context->pages != NULL || txn_view_is_written(context->view, key)) {
-        contents = arena_copy_bytes(data_arena(collection->call), contents);
+        contents = arena_copy_bytes(is_temporary ? data_temporary_arena(collection->call)
+                                                 : data_arena(collection->call),
+                                    contents);
     }
     if (contents.size > TREE_PAGE_SIZE) {
         charge_copy(collection, contents.size);
     }
     return contents;
+}
+
+static struct bytes read_page(void *state, uint64_t page, uint64_t version)
+{
+    return load_page(state, page, version, false /* is_temporary */);
+}
+
+static struct bytes read_temporary_page(void *state, uint64_t page, uint64_t version)
+{
+    return load_page(state, page, version, true /* is_temporary */);
+}
+
+static struct arena *temporary_arena(void *state)
+{
+    struct collection *collection = state;
+    struct data_call *call = collection->call;
+    struct arena *arena = data_temporary_arena(call);
+
+    if (arena == data_arena(call)) {
+        return NULL;
+    }
+    if (!collection->has_temporary) {
+        collection->has_temporary = true;
+        collection->next_temporary = call->temporary;
+        call->temporary = collection;
+    }
+    return arena;
 }
 
 static void prefetch_page(void *state, uint64_t page)
@@ -167,8 +200,16 @@ _Static_assert((int)TREE_INLINE_MAX == PAGE_INLINE_MAX &&
                    sizeof(((struct tree_overflow *)0)->prefix) == PAGE_OVERFLOW_PREFIX_SIZE,
                "page_head_paged_size reads the root");
 
-static const struct tree_store STORE = {read_page,   prefetch_page, write_page,
-                                        remove_page, charge_copy,   fail};
+static const struct tree_store STORE = {
+    .read = read_page,
+    .read_temporary = read_temporary_page,
+    .temporary_arena = temporary_arena,
+    .prefetch = prefetch_page,
+    .write = write_page,
+    .remove = remove_page,
+    .charge = charge_copy,
+    .fail = fail,
+};
 
 static void write_descriptor(struct data_call *call, const struct collection_id *id,
                              const struct data_key *key)
@@ -199,18 +240,23 @@ struct collection *collection_open_found(struct data_call *call, const struct da
     struct collection *collection = arena_alloc(data_arena(call), sizeof(*collection));
 
     ASSERT(key->found && key->value.type != VALUE_STRING);
-    if (value_is_elements(key->value.type, key->value.bytes)) {
+    uint32_t omitted_size = key->value.omitted_size;
+    struct bytes head = omitted_size > 0
+                            ? data_get_range(call, key, (struct txn_range){0, omitted_size})
+                            : key->value.bytes;
+    if (value_is_elements(key->value.type, head)) {
         (void)data_view(call->context); /* generic/convergent.h loads them into a view. */
     }
     *collection = (struct collection){.call = call, .key = *key};
     /* A save may overwrite the view's copy, while the command still uses the old elements. */
-    collection->key.value.bytes = arena_copy_bytes(data_arena(call), key->value.bytes);
+    collection->key.value.bytes = arena_copy_bytes(data_arena(call), head);
+    collection->key.value.omitted_size = 0;
     struct reader in = reader_of(collection->key.value.bytes);
     collection->has_id = page_head_read(&in, &collection->id);
     collection->header = reader_bytes(&in, reader_varint(&in));
     const struct bytes root = reader_bytes(&in, reader_left(&in));
     collection->tree = tree_open(&root, data_arena(call), &STORE, collection);
-    collection->ttls = page_head_ttls(key->value.type, key->value.bytes);
+    collection->ttls = page_head_ttls(key->value.type, head);
     if (collection->has_id != tree_has_pages(collection->tree) ||
         collection->ttls.count > tree_count(collection->tree) / 2) {
         collection_fail_corrupt(collection);
@@ -469,6 +515,31 @@ bool collection_next(struct collection_iterator *iterator, struct element *eleme
         tree_at(iterator->collection->tree, iterator->rank, iterator->backward ? -ahead : ahead);
     iterator->rank += iterator->backward ? UINT64_MAX : 1;
     return true;
+}
+
+/* ---- Long searches ---- */
+
+void collection_release_pages(struct data_call *call)
+{
+    struct txn_view *view = call->context->view;
+
+    if (view == NULL || !txn_view_should_release(view)) {
+        return;
+    }
+    for (; call->temporary != NULL; call->temporary = call->temporary->next_temporary) {
+        tree_drop_temporary(call->temporary->tree);
+        call->temporary->has_temporary = false;
+    }
+    txn_view_release_temporary(view);
+}
+
+struct bytes collection_keep(struct data_call *call, struct bytes bytes)
+{
+    if (data_temporary_arena(call) == data_arena(call)) {
+        return bytes;
+    }
+    data_charge_bytes(call, bytes.size);
+    return arena_copy_bytes(data_arena(call), bytes);
 }
 
 /* ---- RENAME, MOVE and COPY ---- */

@@ -8,6 +8,9 @@
  * (data.h). They therefore report no errors. A collection, and all bytes that it returns, stay
  * valid until the command ends, even if the element is changed or removed. Arguments are copied.
  * Changes take effect with collection_save, so a command that fails halfway just does not save.
+ *
+ * A command that may read much more than it returns or changes calls collection_release_pages as it
+ * goes, and then works on a collection of any size. For example, LREM does so before each element.
  * Pure. */
 #pragma once
 
@@ -100,6 +103,15 @@ struct collection_iterator collection_iterate(struct collection *collection, uin
                                               uint64_t count, bool backward);
 /* Set `*element` to the next element. Return false at the end. */
 bool collection_next(struct collection_iterator *iterator, struct element *element);
+
+/* ---- Long searches ---- */
+
+/* Let the transaction free the pages that the command has read and has not changed. All bytes that
+ * its collections have returned become invalid, and so does data_temporary_arena. Collections,
+ * their headers and iterators stay valid. This costs next to nothing unless the view is large. */
+void collection_release_pages(struct data_call *call);
+/* Return `bytes`, or a copy of them, so that they stay valid after collection_release_pages. */
+struct bytes collection_keep(struct data_call *call, struct bytes bytes);
 
 /* ---- For RENAME, MOVE and COPY. `from` may be a string, and `to` has the same value. ---- */
 

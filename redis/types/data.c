@@ -294,6 +294,9 @@ void data_execute(struct data_call *call)
             step_profile_enter(context->host.profile, "command", call->command->name);
         }
         arena_reset(context->scratch);
+        if (txn_view_should_release(context->view)) {
+            txn_view_release_temporary(context->view);
+        }
         context->uses_start = context->uses == NULL ? 0 : context->uses->size;
         if (call->from_script && command_accesses_data(call->command)) {
             prefetch_keys(call);
@@ -427,8 +430,9 @@ static void check_arena_size(struct data_call *call, uint64_t more)
     uint64_t size_max = MAX(4 * context->host.options->txn_bytes_max, (uint64_t)ARENA_LIMIT_MIN);
 
     if (context->scratch->used + more > size_max) {
-        data_abort(context, BYTES_LITERAL("ERR the command needs more memory than four times "
-                                          "txn-max-bytes; nothing was applied"));
+        data_abort(context,
+                   BYTES_LITERAL("ERR the command needs more memory than four times "
+                                 "txn-max-bytes; " ADVICE_SIZE_LIMIT "; nothing was applied"));
     }
 }
 
@@ -481,6 +485,27 @@ void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)
     ASSERT(item_size > 0);
     data_reserve(call, MIN(count, INT64_MAX / item_size) * item_size);
     return arena_alloc(data_arena(call), count * item_size);
+}
+
+void *data_grow_array(struct data_call *call, void *items, size_t count, size_t item_size)
+{
+    enum { CAPACITY_MIN = 8 }; /* The capacity doubles, so it is always a power of two. */
+
+    if (count == 0) {
+        return data_alloc_array(call, CAPACITY_MIN, item_size);
+    }
+    if (count < CAPACITY_MIN || (count & (count - 1)) != 0) {
+        return items;
+    }
+    return memcpy(data_alloc_array(call, 2 * count, item_size), items, count * item_size);
+}
+
+struct arena *data_temporary_arena(const struct data_call *call)
+{
+    struct txn_view *view = call->context->view;
+    struct arena *arena = view != NULL ? txn_view_temporary_arena(view) : NULL;
+
+    return arena != NULL ? arena : data_arena(call);
 }
 
 struct arena *data_arena(const struct data_call *call)
@@ -650,7 +675,9 @@ void data_put_expiry(struct data_call *call, const struct data_key *key)
 {
     if (!txn_view_keep_value(data_view(call->context), encoded_key(call, key->database, key->name),
                              key->value.expiry_ms)) {
-        data_put(call, key);
+        struct data_key whole = *key;
+        load_value(call, &whole, 0); /* A large view omits other values than separate strings. */
+        data_put(call, &whole);
     }
 }
 

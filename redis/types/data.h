@@ -25,6 +25,8 @@ enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
 #define ERROR_NOT_INTEGER "ERR value is not an integer or out of range"
 #define ERROR_WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
 #define ERROR_OOM "OOM command not allowed when used memory > 'maxmemory'."
+/* What a client can do about txn-max-bytes. */
+#define ADVICE_SIZE_LIMIT "use smaller ranges, counts or transactions, or raise the limit"
 /* These two follow the name of what a `quorum` database refuses. */
 #define ERROR_SINGLE_WINNER                                                                        \
     "promises a single winner, but in a quorum database two concurrent calls could both succeed; " \
@@ -144,13 +146,14 @@ struct data_call {
     const struct command *command; /* Set by data_execute. */
     const struct bytes *argv;      /* argv[0] is the name. */
     uint32_t argc;
-    bool from_script;          /* The caller is redis.call. */
-    bool read_only;            /* The script may not write: EVAL_RO, or the flag no-writes. */
-    bool may_use_reserve;      /* The script has the flag allow-oom, or has begun to write. */
-    bool lacks_space;          /* Set by data_execute if it replies with -MISCONF or -OOM. */
-    struct reply *reply;       /* Its `errors` and `failed` may be NULL. */
-    struct collection *opened; /* The collection that the command opened last. */
-    uint64_t expired_count;    /* The expired hash fields that the command has removed. */
+    bool from_script;             /* The caller is redis.call. */
+    bool read_only;               /* The script may not write: EVAL_RO, or the flag no-writes. */
+    bool may_use_reserve;         /* The script has the flag allow-oom, or has begun to write. */
+    bool lacks_space;             /* Set by data_execute if it replies with -MISCONF or -OOM. */
+    struct reply *reply;          /* Its `errors` and `failed` may be NULL. */
+    struct collection *opened;    /* The collection that the command opened last. */
+    struct collection *temporary; /* The first of those that may have temporary leaves. */
+    uint64_t expired_count;       /* The expired hash fields that the command has removed. */
 };
 
 /* Look up call->argv, check it, and run it. `argc` must be positive. An unknown command, a wrong
@@ -202,7 +205,7 @@ struct data_key {
 enum data_access {
     DATA_LOOKUP = 1,   /* Count a keyspace hit or miss, and publish "keymiss". */
     DATA_ENDED = 2,    /* Find a hash even if all its fields have expired. */
-    DATA_METADATA = 4, /* Do not load a separate string: see txn_value.omitted_size. */
+    DATA_METADATA = 4, /* Do not load an omitted value: see txn_value.omitted_size. */
 };
 
 /* Read key `name` of the current database, whatever its type. `access` has bits of enum
@@ -260,6 +263,9 @@ static inline void data_note_written(struct data_call *call, struct bytes name, 
 struct txn_view *data_view(struct data_context *context);
 /* Return memory that lives until the command ends. */
 struct arena *data_arena(const struct data_call *call);
+/* Return memory that lives until the command ends or calls collection_release_pages, as for the key
+ * of one search. It is data_arena unless the view is large. */
+struct arena *data_temporary_arena(const struct data_call *call);
 /* Prepare for taking `size` bytes from data_arena. Abort the transaction if data_arena would
  * outgrow its limit, or the node lacks the memory. */
 void data_reserve(struct data_call *call, uint64_t size);
@@ -271,6 +277,9 @@ void data_expect_output(struct data_call *call, size_t size);
 /* Allocate `count` items in data_arena, for an array whose size depends on the size of a
  * collection. If data_arena would outgrow its limit, abort the transaction instead. */
 void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size);
+/* Return an array like data_alloc_array that has the first `count` items of `items`, and room for
+ * one more. `items` is the result of the call for `count` - 1, and is ignored if `count` is 0. */
+void *data_grow_array(struct data_call *call, void *items, size_t count, size_t item_size);
 
 /* Return 64 random bits. */
 uint64_t data_random(struct data_call *call);

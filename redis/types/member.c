@@ -17,7 +17,7 @@ enum {
 
 static struct bytes key_of(struct data_call *call, uint32_t hash, struct bytes name)
 {
-    struct buf key = arena_buf(data_arena(call), MEMBER_PREFIX_SIZE + name.size);
+    struct buf key = arena_buf(data_temporary_arena(call), MEMBER_PREFIX_SIZE + name.size);
 
     buf_put_u8(&key, MEMBER_TAG);
     buf_put_be32(&key, hash);
@@ -263,7 +263,12 @@ struct member_iterator member_iterate(struct data_call *call, struct collection 
 
     iterator.is_small = type->list_small(call, collection, &iterator.small);
     if (!iterator.is_small) {
-        iterator = iterate_stored(call, collection, 0, count_members(collection, type));
+        return iterate_stored(call, collection, 0, count_members(collection, type));
+    }
+    for (size_t i = 0; i < iterator.small.count; i++) {
+        struct element *member = &iterator.small.items[i];
+        member->key = collection_keep(call, member->key);
+        member->value = collection_keep(call, member->value);
     }
     return iterator;
 }
@@ -292,6 +297,8 @@ bool member_next(struct member_iterator *iterator, struct element *member)
 /* ---- HSCAN, SSCAN and ZSCAN ---- */
 
 struct scan {
+    const struct member_type *type;
+    struct collection *collection;
     uint64_t cursor; /* The lowest hash to return. */
     uint64_t count;
     bool has_pattern, omits_values;
@@ -364,10 +371,10 @@ static uint64_t rank_of_hash(struct data_call *call, struct collection *collecti
                : collection_rank(collection, key_of(call, (uint32_t)hash, (struct bytes){0}));
 }
 
-/* Return the next scan->count members of `total`, and advance the cursor. A cursor cannot point
- * between members with the same hash, so those are returned together. */
-static struct member_list scan_large(struct data_call *call, struct collection *collection,
-                                     uint64_t total, struct scan *scan)
+/* Iterate over the next scan->count members of `total`, and advance the cursor. A cursor cannot
+ * point between members with the same hash, so those are returned together. */
+static struct member_iterator scan_large(struct data_call *call, struct collection *collection,
+                                         uint64_t total, struct scan *scan)
 {
     uint64_t first = MIN(rank_of_hash(call, collection, total, scan->cursor), total);
     uint64_t end = total;
@@ -382,42 +389,48 @@ static struct member_list scan_large(struct data_call *call, struct collection *
     if (end == total) {
         scan->cursor = 0;
     }
-    struct member_list list = {data_alloc_array(call, end - first, sizeof(struct element)), 0};
-    struct member_iterator members = iterate_stored(call, collection, first, end - first);
-    for (struct element member; member_next(&members, &member);) {
-        list.items[list.count++] = member;
-    }
-    return list;
+    return iterate_stored(call, collection, first, end - first);
 }
 
 enum { GLOB_STEPS_PER_WORK = 32 }; /* For one unit of data_charge. */
 
-/* Keep the members that match. Return false after replying with an error. */
-static bool filter_members(struct data_call *call, struct bytes pattern, struct member_list *list)
+/* Reply with the cursor and the members that match, or with an error. */
+static void reply_scan(struct data_call *call, const struct scan *scan,
+                       struct member_iterator *members)
 {
+    struct reply *reply = call->reply;
+    size_t reply_start = reply->buf->size, count = 0;
     uint64_t budget = GLOB_STEPS;
-    size_t kept = 0;
 
-    for (size_t i = 0; i < list->count; i++) {
+    reply_array(reply, 2);
+    reply_bulk_u64(reply, scan->cursor);
+    size_t members_start = reply->buf->size;
+    for (struct element member; member_next(members, &member);) {
         uint64_t budget_before = budget;
-        enum glob_result result = glob_match(pattern, list->items[i].key, &budget);
+        enum glob_result result =
+            scan->has_pattern ? glob_match(scan->pattern, member.key, &budget) : GLOB_MATCH;
         if (result == GLOB_OVER_BUDGET) {
-            reply_error(call->reply, ERROR_PATTERN_COST);
-            return false;
+            reply->buf->size = reply_start;
+            reply_error(reply, ERROR_PATTERN_COST);
+            return;
         }
         if (result == GLOB_MATCH) {
-            list->items[kept++] = list->items[i];
+            reply_bulk(reply, member.key);
+            count++;
+        }
+        if (result == GLOB_MATCH && !scan->omits_values) {
+            scan->type->reply_value(call, scan->collection, member.value, true /* in_scan */);
+            count++;
         }
         data_charge(call, 1 + (uint32_t)((budget_before - budget) / GLOB_STEPS_PER_WORK));
+        collection_release_pages(call);
     }
-    list->count = kept;
-    return true;
+    reply_array_since(reply, members_start, count);
 }
 
 void member_scan(struct data_call *call, const struct member_type *type)
 {
     struct scan scan = {.count = SCAN_COUNT_DEFAULT, .omits_values = type->reply_value == NULL};
-    struct member_list list = {0};
 
     if (!member_parse_cursor(call->reply, call->argv[2], &scan.cursor)) {
         return;
@@ -431,24 +444,18 @@ void member_scan(struct data_call *call, const struct member_type *type)
     if (total > 0 && !parse_scan_options(call, type->type, &scan)) {
         return;
     }
-    if (member_count(call, collection, type) == 0 || type->list_small(call, collection, &list)) {
+    scan.type = type;
+    scan.collection = collection;
+    struct member_iterator members = {.is_small = true};
+    if (member_count(call, collection, type) > 0) {
+        members = member_iterate(call, collection, type);
+    }
+    if (members.is_small) {
         scan.cursor = 0;
     } else {
-        list = scan_large(call, collection, total, &scan);
+        members = scan_large(call, collection, total, &scan);
     }
-    if (scan.has_pattern && !filter_members(call, scan.pattern, &list)) {
-        return;
-    }
-    reply_array(call->reply, 2);
-    reply_bulk_u64(call->reply, scan.cursor);
-    reply_array(call->reply, scan.omits_values ? list.count : 2 * list.count);
-    for (size_t i = 0; i < list.count; i++) {
-        reply_bulk(call->reply, list.items[i].key);
-        if (!scan.omits_values) {
-            type->reply_value(call, collection, list.items[i].value, true /* in_scan */);
-        }
-        data_charge(call, 1);
-    }
+    reply_scan(call, &scan, &members);
 }
 
 /* ---- HRANDFIELD, SRANDMEMBER and ZRANDMEMBER ---- */
@@ -505,6 +512,7 @@ static void reply_sampled(const struct sample *sample, struct element member)
         sample->type->reply_value(call, sample->collection, member.value, false /* in_scan */);
     }
     data_charge(call, 1);
+    collection_release_pages(call);
 }
 
 /* Add `rank` to a hash set with linear probing, whose slots hold rank + 1. Return false if it was
@@ -557,6 +565,7 @@ static struct element draw_member(const struct sample *sample, uint64_t *slots, 
             (slots == NULL || rank_set_add(slots, slots_count, rank))) {
             return member;
         }
+        collection_release_pages(sample->call);
     }
     collection_fail_corrupt(collection);
 }
@@ -574,6 +583,7 @@ static void reply_in_order(const struct sample *sample, uint64_t count, uint64_t
             reply_sampled(sample, member);
             count--;
         }
+        collection_release_pages(sample->call);
     }
 }
 

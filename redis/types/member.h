@@ -44,7 +44,7 @@ struct member_iterator {
     int64_t expired_ms; /* If not 0, `large` skips the members that expire by this time. */
 };
 
-/* Return the element key of member `name`. */
+/* Return the element key of member `name`, in data_temporary_arena. */
 struct bytes member_key(struct data_call *call, struct bytes name);
 /* Return the name in an element key of `collection`. A malformed key ends the transaction. */
 struct bytes member_name(struct collection *collection, struct bytes key);
@@ -52,7 +52,8 @@ struct bytes member_name(struct collection *collection, struct bytes key);
 /* Return the number of members. If some have expired, this reads O(log n) pages. */
 uint64_t member_count(struct data_call *call, struct collection *collection,
                       const struct member_type *type);
-/* Iterate over all members: in Redis's order if the collection is small, and otherwise by hash. */
+/* Iterate over all members: in Redis's order if the collection is small, and otherwise by hash.
+ * The iterator stays valid after collection_release_pages. */
 struct member_iterator member_iterate(struct data_call *call, struct collection *collection,
                                       const struct member_type *type);
 /* Set `*member` to the name and the stored value of the next member. Return false at the end. */

@@ -38,9 +38,10 @@ void merge_sort(struct data_call *call, void *items, size_t count, size_t item_s
     if (count < 2) {
         return;
     }
+    data_reserve(call, count * item_size);
     struct pass pass = {
         .from = items,
-        .to = data_alloc_array(call, count, item_size),
+        .to = arena_alloc(data_temporary_arena(call), count * item_size),
         .size = count * item_size,
         .item_size = item_size,
         .compare = compare,

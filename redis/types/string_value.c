@@ -89,6 +89,7 @@ struct string_value string_value_of(struct data_call *call, const struct data_ke
     ASSERT(value_type_is_string(key->value.type));
     if (key->value.type == VALUE_PAGED_STRING) {
         string.extents = collection_open_found(call, key);
+        string.key = *collection_key(string.extents); /* Its head is not omitted. */
         struct reader header = reader_of(collection_header(string.extents));
         string.size = reader_varint(&header);
         if (!reader_done(&header) || string.size > STRING_END_MAX) {
@@ -236,9 +237,11 @@ static struct bytes next_to_hash(void *context)
     struct hashing *hashing = context;
     const struct string_value *string = hashing->extents.string;
 
-    if (extent_end(hashing->next) <= hashing->offset &&
-        !string_value_next(&hashing->extents, &hashing->next)) {
-        hashing->next = (struct extent){.offset = string->size};
+    if (extent_end(hashing->next) <= hashing->offset) {
+        collection_release_pages(string->call);
+        if (!string_value_next(&hashing->extents, &hashing->next)) {
+            hashing->next = (struct extent){.offset = string->size};
+        }
     }
     struct bytes part = hashing->next.bytes;
     if (hashing->offset < hashing->next.offset) {

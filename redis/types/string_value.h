@@ -75,7 +75,7 @@ void string_value_read(const struct string_value *string, uint64_t offset, uint6
 struct bytes string_value_bytes(const struct string_value *string, uint64_t size_max);
 /* Return true if the key exists and has the value `expected`. */
 bool string_value_equals(const struct string_value *string, struct bytes expected);
-/* Return the XXH3-64 hash of the string. */
+/* Return the XXH3-64 hash of the string. This calls collection_release_pages. */
 uint64_t string_value_hash(const struct string_value *string);
 /* Reply with `size` bytes from `offset` on. Abort above client-output-max-bytes. */
 void string_value_reply_range(const struct string_value *string, uint64_t offset, uint64_t size);

@@ -68,6 +68,10 @@ enum {
     /* Small jobs can read large values, so a view of this size leaves further jobs to the next
      * batch. */
     VIEW_SIZE_MAX = 8 * 1024 * 1024,
+    /* At this part of txn-max-bytes or of the memory budget, a view stops keeping what it can load
+     * again. Smaller transactions read nothing twice, and larger ones have room for their writes.
+     */
+    LARGE_VIEW_DIVISOR = 8,
     /* The keys and values that an attempt loads on a guess must not fill the view. */
     LIKELY_SIZE_MAX = VIEW_SIZE_MAX / 2,
     /* The jobs of an overfilled view form batches that load about this much. Each has at most half

@@ -552,6 +552,12 @@ static void note_load_sizes(struct txn_executor *executor)
     if (size <= VIEW_SIZE_MAX) {
         return;
     }
+    for (uint32_t i = 0; i < txn_view_count(executor->view); i++) {
+        const struct txn_view_entry *entry = txn_view_entry(executor->view, i);
+        if (entry->is_dropped) { /* The value was loaded all the same. */
+            size += entry->base->omitted_size;
+        }
+    }
     LIST_FOR (item, executor->jobs) {
         jobs_count++;
     }
@@ -796,6 +802,8 @@ static void describe_entry(const struct txn_view_entry *entry, int64_t now_ms,
 {
     const struct txn_view_details *details = txn_view_details(entry);
     int64_t first_ms = page_head_ttls(entry->base->type, entry->base->value).first_ms;
+    uint32_t loaded_size =
+        entry->is_dropped ? entry->base->omitted_size : (uint32_t)entry->base->value.size;
 
     ASSERT(entry->read || entry->written);
     ASSERT(!entry->read || entry->loaded);
@@ -806,7 +814,7 @@ static void describe_entry(const struct txn_view_entry *entry, int64_t now_ms,
     access->writes = entry->written;
     access->has_expired_fields = first_ms != 0 && first_ms <= now_ms;
     access->stale_ms = entry->read ? details->stale_ms : 0;
-    access->stored_size = MAX((uint32_t)entry->base->value.size, details->expected_size);
+    access->stored_size = MAX(loaded_size, details->expected_size);
     access->write = (struct txn_write){.live = entry->live,
                                        .type = entry->value->type,
                                        .keeps_value = entry->value->omitted_size > 0,
@@ -946,6 +954,19 @@ static void prefetch_likely_keys(struct txn_executor *executor)
     }
 }
 
+/* A small budget does not lower the size below VIEW_SIZE_MAX. More small jobs would then fit into
+ * one view, and their replies would need more memory than their omitted values save. */
+static uint64_t large_view_size(const struct env *env)
+{
+    const struct budget *budget = env->options.budget;
+    uint64_t size = env->config->txn_bytes_max / LARGE_VIEW_DIVISOR;
+
+    if (budget != NULL && *budget->limit != 0) {
+        size = MIN(size, MAX(*budget->limit / LARGE_VIEW_DIVISOR, (uint64_t)VIEW_SIZE_MAX));
+    }
+    return size;
+}
+
 void txn_executor_init(struct txn_executor *executor, struct env *env,
                        struct txn_protocol *protocol, struct list *jobs, struct txn_lead lead,
                        struct txn_executor_hooks hooks)
@@ -958,6 +979,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         .prng = &env->prng,
         .keys_max = env->config->txn_keys_max,
         .bytes_max = env->config->txn_bytes_max,
+        .large_size = large_view_size(env),
         .load = on_record_needed,
         .claim = on_view_growth,
         .wait = on_wait,

@@ -3,6 +3,7 @@
 
 #include "base/arena.h"
 #include "base/hash.h"
+#include "base/list.h"
 #include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
@@ -25,6 +26,18 @@ enum {
     /* The bytes for each key in the view's index, and in the scheduler's queue. */
     INDEXES_SIZE = 48,
     SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
+    /* Temporary memory is released at this part of `large_size`. A page that is used again soon,
+     * as by the next command of a script, is then usually still there. */
+    TEMPORARY_DIVISOR = 8,
+};
+
+/* A page that was loaded into a large view. It is not in the arena, so that it can be freed. */
+struct releasable_page {
+    struct list link;  /* In `temporary_pages` if `is_temporary`, and otherwise in `kept_pages`. */
+    uint32_t index;    /* Of its entry, whose `base` is another copy after txn_view_reload. */
+    bool is_temporary; /* The running program has read the page, but does not keep it. */
+    struct txn_record record;
+    uint8_t value[];
 };
 
 /* The state of an entry before its first read, or before a write. */
@@ -58,6 +71,12 @@ struct txn_view {
     uint64_t loading_size; /* The ranges that are being loaded. */
     size_t largest_size;   /* Of a value that has been written. */
 
+    bool is_large;
+    struct arena temporary_arena;
+    struct list kept_pages, temporary_pages; /* Of struct releasable_page. */
+    uint64_t pages_size;                     /* The values in both lists. */
+    uint64_t temporary_size;                 /* The values in `temporary_pages`. */
+
     /* The running program. */
     uint32_t program; /* Its number, from 1. */
     const struct splices *splices;
@@ -75,6 +94,9 @@ struct txn_view *txn_view_new(const struct txn_view_options *options)
     view->options = *options;
     view->program = 1;
     arena_init(&view->arena, ARENA_BLOCK_SIZE);
+    arena_init(&view->temporary_arena, ARENA_BLOCK_SIZE);
+    list_init(&view->kept_pages);
+    list_init(&view->temporary_pages);
     return view;
 }
 
@@ -91,6 +113,10 @@ static void release_continuation(struct txn_view *view)
 void txn_view_free(struct txn_view *view)
 {
     release_continuation(view);
+    txn_view_release_temporary(view);
+    LIST_FOR_SAFE (item, after, &view->kept_pages) {
+        mem_free(CONTAINER_OF(item, struct releasable_page, link));
+    }
     arena_release(&view->arena);
     mem_free(view->entries);
     mem_free(view->buckets);
@@ -240,6 +266,100 @@ static bool has_expired(const struct txn_view *view, int64_t expiry_ms)
     return expiry_ms != 0 && expiry_ms <= view->options.now_ms;
 }
 
+/* -- What a large view does not keep. */
+
+static bool is_large(struct txn_view *view)
+{
+    if (!view->is_large && view->options.large_size != 0) {
+        view->is_large = txn_view_size(view) + view->held > view->options.large_size;
+    }
+    return view->is_large;
+}
+
+/* Return true if a large view omits the value of a live record. */
+static bool may_drop_value(const struct txn_view *view, const struct txn_view_entry *entry,
+                           const struct txn_record *record)
+{
+    /* A second read does not pay for a value that is smaller than the state of that read, or so
+     * small that `keys_max` of them fill at most half of `bytes_max`. */
+    uint64_t small_size = MAX(view->options.bytes_max / 2 / MAX(view->options.keys_max, 1U),
+                              (uint64_t)sizeof(struct txn_view_details));
+
+    /* Even a command that deletes a collection needs the size of its pages, and its field TTLs.
+     * A second read of a key with siblings would load all of them again. */
+    return record->value.size > small_size && !record->has_siblings && !entry->is_lookup &&
+           !key_is_internal(entry->key) && page_head_paged_size(record->type, record->value) == 0 &&
+           page_head_ttls(record->type, record->value).count == 0;
+}
+
+/* Return a copy of the live page `record`, which entry `index` has loaded. */
+static struct txn_record *releasable_page_new(struct txn_view *view, uint32_t index,
+                                              const struct txn_record *record)
+{
+    struct releasable_page *page = mem_alloc(sizeof(*page) + record->value.size);
+
+    *page = (struct releasable_page){.index = index, .record = *record};
+    page->record.value.data = memcpy(page->value, record->value.data, record->value.size);
+    list_push_back(&view->kept_pages, &page->link);
+    view->pages_size += record->value.size;
+    return &page->record;
+}
+
+static void set_temporary(struct txn_view *view, const struct txn_view_entry *entry,
+                          bool is_temporary)
+{
+    struct releasable_page *page =
+        CONTAINER_OF((uintptr_t)entry->base, struct releasable_page, record);
+
+    ASSERT(entry->is_releasable);
+    if (page->is_temporary == is_temporary) {
+        return;
+    }
+    page->is_temporary = is_temporary;
+    list_remove(&page->link);
+    if (is_temporary) {
+        list_push_back(&view->temporary_pages, &page->link);
+        view->temporary_size += page->record.value.size;
+    } else {
+        list_push_back(&view->kept_pages, &page->link);
+        view->temporary_size -= page->record.value.size;
+    }
+}
+
+struct arena *txn_view_temporary_arena(struct txn_view *view)
+{
+    return is_large(view) ? &view->temporary_arena : NULL;
+}
+
+bool txn_view_should_release(const struct txn_view *view)
+{
+    return view->temporary_size + view->temporary_arena.used >
+           view->options.large_size / TEMPORARY_DIVISOR;
+}
+
+void txn_view_release_temporary(struct txn_view *view)
+{
+    if (!view->is_large) {
+        return;
+    }
+    LIST_FOR_SAFE (item, after, &view->temporary_pages) {
+        struct releasable_page *page = CONTAINER_OF(item, struct releasable_page, link);
+        struct txn_view_entry *entry = &view->entries[page->index];
+        if (entry->is_releasable && entry->base == &page->record) {
+            ASSERT(!entry->read);
+            entry->requested = entry->loaded = entry->is_releasable = false;
+        }
+        if (entry->base == &page->record) {
+            entry->base = &NO_RECORD;
+        }
+        mem_free(page);
+    }
+    list_init(&view->temporary_pages);
+    view->pages_size -= view->temporary_size;
+    view->temporary_size = 0;
+    arena_release(&view->temporary_arena);
+}
+
 /* -- Limits. Each function returns false if the program has failed. */
 
 static bool fail(struct txn_view *view, enum outcome outcome)
@@ -254,7 +374,7 @@ static bool fail(struct txn_view *view, enum outcome outcome)
 static bool charge(struct txn_view *view, size_t size)
 {
     view->bytes += size;
-    if (view->options.bytes_max != 0 && view->bytes > view->options.bytes_max) {
+    if (view->options.bytes_max != 0 && txn_view_used_bytes(view) > view->options.bytes_max) {
         return fail(view, OUTCOME_SIZE_LIMIT);
     }
     return true;
@@ -317,7 +437,8 @@ static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
 
 /* -- For programs. */
 
-static enum txn_get peek_entry(struct txn_view *view, struct bytes key, uint32_t *index)
+/* Load the record of `key` unless the view has written the key. Its value is not charged. */
+static inline enum txn_get load_entry(struct txn_view *view, struct bytes key, uint32_t *index)
 {
     if (!use(view, key, index)) {
         return TXN_GET_FAILED;
@@ -334,11 +455,26 @@ static enum txn_get peek_entry(struct txn_view *view, struct bytes key, uint32_t
     if (!entry->loaded) {
         return TXN_GET_NOT_LOADED;
     }
+    return entry->base->live ? TXN_GET_FOUND : TXN_GET_ABSENT;
+}
+
+static enum txn_get peek_entry(struct txn_view *view, struct bytes key, uint32_t *index)
+{
+    enum txn_get found = load_entry(view, key, index);
+
+    if ((found != TXN_GET_FOUND && found != TXN_GET_ABSENT) || view->entries[*index].written) {
+        return found;
+    }
+    struct txn_view_entry *entry = &view->entries[*index];
+    if (entry->is_releasable) {
+        set_temporary(view, entry, false);
+        entry->is_releasable = false;
+    }
     if (entry->read_by != view->program && !charge(view, entry->base->value.size)) {
         return TXN_GET_FAILED;
     }
     entry->read_by = view->program;
-    return entry->base->live ? TXN_GET_FOUND : TXN_GET_ABSENT;
+    return found;
 }
 
 static enum txn_get read_entry(struct txn_view *view, struct bytes key, uint32_t *index)
@@ -383,6 +519,27 @@ enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_v
         *value = value_of(&view->entries[index]);
     }
     return found;
+}
+
+enum txn_get txn_view_peek_temporary(struct txn_view *view, struct bytes key,
+                                     struct txn_value *value)
+{
+    uint32_t index = 0;
+    enum txn_get found = load_entry(view, key, &index);
+
+    if (found != TXN_GET_FOUND) {
+        return found;
+    }
+    const struct txn_view_entry *entry = &view->entries[index];
+    if (!entry->is_releasable || entry->written) {
+        return txn_view_peek(view, key, value);
+    }
+    set_temporary(view, entry, true);
+    if (!charge(view, 0) || !claim(view)) {
+        return TXN_GET_FAILED;
+    }
+    *value = value_of(entry);
+    return TXN_GET_FOUND;
 }
 
 static bool contains(struct txn_range outer, struct txn_range inner)
@@ -471,7 +628,7 @@ void txn_view_reload(struct txn_view *view, struct bytes key)
     struct txn_view_entry *entry = &view->entries[index];
 
     if (entry->loaded && !entry->read && !entry->written && !entry->wants_latest) {
-        entry->requested = entry->loaded = false;
+        entry->requested = entry->loaded = entry->is_releasable = false;
         entry->wants_latest = true;
     }
 }
@@ -580,7 +737,7 @@ bool txn_view_keep_value(struct txn_view *view, struct bytes key, int64_t expiry
     const struct txn_view_entry *entry = &view->entries[index];
     struct txn_value value = value_of(entry);
 
-    if (value.omitted_size == 0) {
+    if (value.omitted_size == 0 || entry->is_dropped) {
         return false;
     }
     ASSERT(entry->read);
@@ -797,6 +954,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
 {
     ASSERT(view->program < UINT32_MAX);
     release_continuation(view);
+    txn_view_release_temporary(view);
     view->program++;
     view->used_count = 0;
     view->bytes = view->held = 0;
@@ -922,13 +1080,24 @@ void txn_view_supply(struct txn_view *view, const struct txn_record *record)
         entry->base = view->absence;
         return;
     }
-    struct txn_record *base = copy_struct(view, record, sizeof(*record));
+    bool is_live = record->live && !has_expired(view, record->expiry_ms);
+    bool saves_memory = is_live && record->value.size > 0 && is_large(view);
+    entry->is_releasable = saves_memory && key_is_page(entry->key);
+    entry->is_dropped = saves_memory && may_drop_value(view, entry, record);
+    struct txn_record *base = entry->is_releasable ? releasable_page_new(view, index, record)
+                                                   : copy_struct(view, record, sizeof(*record));
     base->key = (struct bytes){NULL, 0};
     base->collected_ms = 0;
     base->siblings = arena_copy_bytes(&view->arena, record->siblings);
-    base->live = record->live && !has_expired(view, record->expiry_ms);
-    base->value =
-        base->live ? arena_copy_bytes(&view->arena, record->value) : (struct bytes){NULL, 0};
+    base->live = is_live;
+    if (entry->is_dropped) {
+        base->omitted_size = (uint32_t)record->value.size;
+    }
+    if (!is_live || entry->is_dropped) {
+        base->value = (struct bytes){NULL, 0};
+    } else if (!entry->is_releasable) {
+        base->value = arena_copy_bytes(&view->arena, record->value);
+    }
     entry->base = base;
     if (is_absence(record)) {
         view->absence = base;
@@ -991,19 +1160,20 @@ const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count)
 
 uint64_t txn_view_used_bytes(const struct txn_view *view)
 {
-    return view->bytes;
+    return view->bytes + view->temporary_size;
 }
 
 size_t txn_view_size(const struct txn_view *view)
 {
-    return view->arena.used - view->structs_size + view->kept_size;
+    return view->arena.used - view->structs_size + view->kept_size + view->pages_size;
 }
 
 uint64_t txn_view_memory(const struct txn_view *view)
 {
     uint64_t record_size = view->largest_size;
 
-    return view->arena.used + view->held + view->loading_size +
+    return view->arena.used + view->temporary_arena.used + view->pages_size + view->held +
+           view->loading_size +
            RECORD_COPIES * (record_size - MIN(record_size, (uint64_t)TXN_BULK_SIZE)) +
            COMMIT_COPIES * MIN(view->written_size, (uint64_t)COMMIT_COPIED_MAX) +
            (uint64_t)view->count * (sizeof(struct txn_view_entry) + INDEXES_SIZE) +

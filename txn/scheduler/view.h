@@ -4,9 +4,13 @@
  * records were read, and keeps all writes in memory. Several programs can run in one view, one
  * after another: each sees the writes of the earlier ones and can be rolled back to a savepoint.
  *
+ * A view that has grown beyond `large_size` stops keeping what it can load again. It omits the
+ * values of further keys until a program asks for them, so a DEL of many keys holds none. And it
+ * can free the further pages of collections, so a search holds only those that it has just read.
+ *
  * The first part of this header is for programs, and the second part is for the owner of a view.
  * All keys are in the form that key_encode makes. The view copies what it keeps, and everything
- * that it returns stays valid until the program ends. Pure. */
+ * that it returns stays valid until the program ends, unless it is called temporary. Pure. */
 #pragma once
 
 #include "base/prng.h"
@@ -21,8 +25,9 @@ struct txn_view;
 /* The value of a live key. */
 struct txn_value {
     uint8_t type; /* enum value_type. */
-    /* If not 0, the value is a separate string of this size, and `bytes` is empty: see
-     * txn_view_get_range. A write ignores this field. */
+    /* If not 0, the value has this size, and `bytes` is empty: see txn_view_get_range. It is a
+     * separate string, or in a large view any string or a collection without pages and field TTLs.
+     * A write ignores this field. */
     uint32_t omitted_size;
     struct bytes bytes; /* The contents. */
     int64_t expiry_ms;  /* Unix ms; 0: never. */
@@ -67,13 +72,25 @@ enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_va
  * result is never TXN_GET_ABSENT. */
 enum txn_get txn_view_get_range(struct txn_view *view, struct bytes key, struct txn_range range,
                                 struct bytes *bytes);
-/* If txn_view_get has found `key` and would omit its value, give it a new expiry time, which has
+/* If txn_view_get has found `key` with a separate string, give it a new expiry time, which has
  * not passed, and return true. The value is not loaded, but counts toward the limit, at which the
  * transaction fails. Otherwise do nothing, and return false. */
 bool txn_view_keep_value(struct txn_view *view, struct bytes key, int64_t expiry_ms);
 /* Read a key like txn_view_get, but do not have the commit validate it. The value can be stale, so
  * the program must be able to tell from a validated record whether it is the right one. */
 enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_value *value);
+/* Read a page like txn_view_peek. `*value` is valid, and counts toward the limit, only until
+ * txn_view_release_temporary. */
+enum txn_get txn_view_peek_temporary(struct txn_view *view, struct bytes key,
+                                     struct txn_value *value);
+/* Return memory that lives until txn_view_release_temporary, or NULL unless the view is large. A
+ * view that is large stays so. */
+struct arena *txn_view_temporary_arena(struct txn_view *view);
+/* Return true if the view has enough temporary pages and memory to be worth releasing. */
+bool txn_view_should_release(const struct txn_view *view);
+/* Free the temporary memory, and the pages that were loaded into a large view and have been read
+ * only by txn_view_peek_temporary. Such a page is loaded again if a program asks for it. */
+void txn_view_release_temporary(struct txn_view *view);
 /* Discard a loaded copy that was only peeked at, so that the key is next loaded from a quorum. Do
  * nothing if the key has been read, written or reloaded. */
 void txn_view_reload(struct txn_view *view, struct bytes key);
@@ -191,10 +208,11 @@ struct txn_view_options {
     int64_t now_ms;
     uint64_t began_ns; /* See txn_view_began_ns. */
     uint64_t hash_seed;
-    struct prng *prng;  /* Borrowed. May be NULL if no program calls txn_view_random. */
-    uint32_t keys_max;  /* Distinct keys of one program; 0: no limit. */
-    uint64_t bytes_max; /* Bytes that one program reads and writes; 0: no limit. */
-    /* Called once for each record that is needed. The owner answers with txn_view_supply or
+    struct prng *prng;   /* Borrowed. May be NULL if no program calls txn_view_random. */
+    uint32_t keys_max;   /* Distinct keys of one program; 0: no limit. */
+    uint64_t bytes_max;  /* Bytes that one program reads and writes; 0: no limit. */
+    uint64_t large_size; /* Bytes of txn_view_size and txn_view_hold; 0: the view is never large. */
+    /* Called for each record that is needed. The owner answers with txn_view_supply or
      * txn_view_supply_failure, during the call or later. If NULL, the view is a plain map: a key
      * that was neither supplied nor written is absent. A call for an entry that is loaded asks for
      * its `range`, which txn_view_supply_range delivers. */
@@ -243,7 +261,9 @@ struct txn_view_entry {
     bool read;         /* A program depends on `base`, which must therefore be validated. */
     bool written;      /* A program has set (`live`) or deleted the key. */
     bool live;
-    bool has_new_id; /* See txn_view_note_new_id. */
+    bool has_new_id;    /* See txn_view_note_new_id. */
+    bool is_releasable; /* `base` is a page that txn_view_release_temporary may free. */
+    bool is_dropped;    /* The value of `base` is omitted, although it is not a separate string. */
 };
 
 /* A position in the history of a view. */
@@ -255,7 +275,8 @@ struct txn_savepoint {
 struct txn_view *txn_view_new(const struct txn_view_options *options);
 /* Free the view, and release its continuation. */
 void txn_view_free(struct txn_view *view);
-/* Begin the next program: release the continuation, and reset the outcome and the limits. */
+/* Begin the next program: release the continuation and all that is temporary, and reset the
+ * outcome and the limits. */
 struct txn_savepoint txn_view_begin(struct txn_view *view);
 /* Lend the splices of the program that has just begun. */
 void txn_view_set_splices(struct txn_view *view, const struct splices *splices);

@@ -45,6 +45,7 @@ void apply_hset(struct data_call *call)
         return;
     }
     for (uint32_t i = 2; i < call->argc; i += 2) {
+        collection_release_pages(call);
         added += member_put(call, hash, call->argv[i], call->argv[i + 1]);
         data_note_written(call, call->argv[i], false /* increments */);
     }
@@ -80,6 +81,7 @@ void apply_hdel(struct data_call *call)
         return;
     }
     for (uint32_t i = 2; i < call->argc; i++) {
+        collection_release_pages(call);
         removed += member_remove(call, hash, call->argv[i]);
     }
     if (removed > 0 || call->expired_count > 0) {
@@ -177,6 +179,7 @@ void apply_hmget(struct data_call *call)
     }
     reply_array(call->reply, call->argc - 2);
     for (uint32_t i = 2; i < call->argc; i++) {
+        collection_release_pages(call);
         reply_field(call, hash, call->argv[i]);
     }
 }
@@ -226,6 +229,7 @@ void apply_hgetall(struct data_call *call)
     }
     struct member_iterator fields = member_iterate(call, hash, &HASH_MEMBERS);
     for (struct element field; left > 0; left--) {
+        collection_release_pages(call);
         if (!member_next(&fields, &field)) {
             collection_fail_corrupt(hash);
         }

@@ -245,6 +245,7 @@ void apply_hexpire(struct data_call *call)
     int64_t expiry_ms = request.expiry_ms;
     reply_array(call->reply, request.end - request.first);
     for (uint32_t i = request.first; i < request.end; i++) {
+        collection_release_pages(call);
         struct member field;
         if (!member_find(call, hash, call->argv[i], &field)) {
             reply_integer(call->reply, FIELD_MISSING);
@@ -279,6 +280,7 @@ void apply_httl(struct data_call *call)
     struct collection *hash = begin_plain(call, DATA_LOOKUP);
 
     for (uint32_t i = 4; hash != NULL && i < call->argc; i++) {
+        collection_release_pages(call);
         struct member field = {0};
         bool exists = member_find(call, hash, call->argv[i], &field);
         expire_reply_ttl(call, exists, field.expiry_ms);
@@ -291,6 +293,7 @@ void apply_hpersist(struct data_call *call)
     bool has_changed = false;
 
     for (uint32_t i = 4; hash != NULL && i < call->argc; i++) {
+        collection_release_pages(call);
         struct member field;
         if (!member_find(call, hash, call->argv[i], &field)) {
             reply_integer(call->reply, FIELD_MISSING);
@@ -327,6 +330,7 @@ void apply_hgetdel(struct data_call *call)
     bool has_changed = false;
 
     for (uint32_t i = 4; hash != NULL && i < call->argc; i++) {
+        collection_release_pages(call);
         struct member field;
         has_changed |= reply_field(call, hash, call->argv[i], &field);
         (void)member_remove(call, hash, call->argv[i]);
@@ -349,6 +353,7 @@ void apply_hgetex(struct data_call *call)
     bool persists = request.options == OPTION_PERSIST;
     reply_array(call->reply, request.end - request.first);
     for (uint32_t i = request.first; i < request.end; i++) {
+        collection_release_pages(call);
         struct member field;
         if (!reply_field(call, hash, call->argv[i], &field)) {
             continue;
@@ -372,6 +377,7 @@ static bool field_conditions_hold(struct data_call *call, struct collection *has
     unsigned condition = request->options & OPTIONS_OF_FIELDS;
 
     for (uint32_t i = request->first; condition != 0 && i < request->end; i += 2) {
+        collection_release_pages(call);
         if (member_get(call, hash, call->argv[i], NULL) != (condition == OPTION_FXX)) {
             return false;
         }
@@ -386,6 +392,7 @@ static void set_expired_fields(struct data_call *call, struct collection *hash,
     const struct data_key key = *collection_key(hash);
 
     for (uint32_t i = request->first; i < request->end; i += 2) {
+        collection_release_pages(call);
         (void)member_remove(call, hash, call->argv[i]);
     }
     call->expired_count += (request->end - request->first) / 2;
@@ -421,6 +428,7 @@ void apply_hsetex(struct data_call *call)
         set_expired_fields(call, hash, &request);
     } else if (sets) {
         for (uint32_t i = request.first; i < request.end; i += 2) {
+            collection_release_pages(call);
             (void)member_store(call, hash, call->argv[i],
                                (struct member){call->argv[i + 1], expiry_ms});
         }

@@ -371,12 +371,14 @@ void apply_ltrim(struct data_call *call)
 
 /* Advance to the next element that equals `wanted`. Return false if there is none. Afterwards
  * iterator->left is the number of elements of the range beyond the match. */
-static bool find_next(struct collection_iterator *iterator, struct bytes wanted)
+static bool find_next(struct data_call *call, struct collection_iterator *iterator,
+                      struct bytes wanted)
 {
     struct element element;
 
-    while (collection_next(iterator, &element)) {
-        if (bytes_equal(element.value, wanted)) {
+    while (iterator->left > 0) {
+        collection_release_pages(call);
+        if (collection_next(iterator, &element) && bytes_equal(element.value, wanted)) {
             return true;
         }
     }
@@ -404,7 +406,7 @@ void apply_linsert(struct data_call *call)
     }
     uint64_t length = collection_count(list);
     struct collection_iterator iterator = collection_iterate(list, 0, length, false);
-    if (!find_next(&iterator, call->argv[3])) {
+    if (!find_next(call, &iterator, call->argv[3])) {
         reply_integer(call->reply, length == 0 ? 0 : -1);
         return;
     }
@@ -427,7 +429,7 @@ void apply_lrem(struct data_call *call)
     uint64_t removed = 0, left = collection_count(list);
     for (; count == 0 || removed < magnitude(count); removed++) {
         struct collection_iterator iterator = iterate_rest(list, left, count < 0);
-        if (!find_next(&iterator, call->argv[3])) {
+        if (!find_next(call, &iterator, call->argv[3])) {
             break;
         }
         left = iterator.left;
@@ -487,19 +489,14 @@ static const uint64_t *find_positions(struct data_call *call, struct collection 
     uint64_t examined = options->length_max == 0 ? length : MIN(length, options->length_max);
     uint64_t first = backward ? length - examined : 0;
     struct collection_iterator iterator = collection_iterate(list, first, examined, backward);
-    size_t capacity = 0;
 
     *count = 0;
     while ((options->count == 0 || *count < options->count) &&
-           find_next(&iterator, call->argv[2])) {
+           find_next(call, &iterator, call->argv[2])) {
         if (++skipped < magnitude(options->rank)) {
             continue;
         }
-        if (*count == capacity) {
-            capacity = MAX(2 * capacity, (size_t)8);
-            uint64_t *larger = ARENA_ARRAY(data_arena(call), uint64_t, capacity);
-            indexes = *count > 0 ? memcpy(larger, indexes, *count * sizeof(*indexes)) : larger;
-        }
+        indexes = data_grow_array(call, indexes, *count, sizeof(*indexes));
         indexes[(*count)++] = backward ? first + iterator.left : examined - iterator.left - 1;
     }
     return indexes;

@@ -94,6 +94,7 @@ static void change_members(struct data_call *call,
         return;
     }
     for (uint32_t i = 2; i < call->argc; i++) {
+        collection_release_pages(call);
         changed += change(call, set, call->argv[i]);
     }
     if (changed > 0) {
@@ -212,6 +213,7 @@ void apply_smismember(struct data_call *call)
     }
     reply_array(call->reply, call->argc - 2);
     for (uint32_t i = 2; i < call->argc; i++) {
+        collection_release_pages(call);
         reply_integer(call->reply, set_contains(call, set, call->argv[i]));
     }
 }
@@ -303,6 +305,7 @@ void apply_set_algebra(struct data_call *call)
                 others_agree(call, &operands, member.key, operation == SET_INTERSECTION)) {
                 set_add(call, result, member.key);
             }
+            collection_release_pages(call);
         }
     }
     if (stores) {
@@ -352,6 +355,7 @@ void apply_sintercard(struct data_call *call)
     struct member_iterator members = member_iterate(call, operands.sets[0], &SET_MEMBERS);
     while ((limit == 0 || found < limit) && member_next(&members, &member)) {
         found += others_agree(call, &operands, member.key, true /* present */);
+        collection_release_pages(call);
     }
     reply_integer(call->reply, found);
 }

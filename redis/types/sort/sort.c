@@ -3,6 +3,7 @@
 #include "quorum/record/key.h"
 #include "redis/acl/acl.h"
 #include "redis/types/merge_sort.h"
+#include "redis/types/selection.h"
 #include "redis/types/set/set.h"
 #include "redis/types/string_value.h"
 #include "redis/types/zset/zset.h"
@@ -33,7 +34,7 @@ struct sort {
 };
 
 struct item {
-    struct bytes element;
+    struct bytes element; /* First, for selection.h. */
     bool has_weight;
     struct bytes weight; /* For ALPHA. */
     double score;        /* Otherwise. */
@@ -204,7 +205,7 @@ static bool look_up(struct data_call *call, const struct pattern *pattern, struc
 /* Parse a weight up to its first NUL byte, with the syntax of strtod(3). An empty one is 0. */
 static bool parse_score(struct data_call *call, struct bytes text, double *score)
 {
-    char *copy = arena_alloc_zero(data_arena(call), text.size + 1), *end;
+    char *copy = arena_alloc_zero(data_temporary_arena(call), text.size + 1), *end;
 
     if (text.size > 0) {
         memcpy(copy, text.data, text.size);
@@ -259,16 +260,11 @@ static int compare_weights_descending(struct data_call *call, const void *left, 
     return compare_weights(call, right, left);
 }
 
-static void sort_items(const struct sort *sort, struct items items)
-{
-    static int (*const COMPARE[2][2])(struct data_call *, const void *, const void *) = {
-        {compare_scores, compare_scores_descending},
-        {compare_weights, compare_weights_descending},
-    };
-
-    merge_sort(sort->call, items.at, items.count, sizeof(*items.at),
-               COMPARE[sort->alpha][sort->descending]);
-}
+/* Indexed by the options ALPHA and DESC. */
+static int (*const COMPARE[2][2])(struct data_call *, const void *, const void *) = {
+    {compare_scores, compare_scores_descending},
+    {compare_weights, compare_weights_descending},
+};
 
 /* ---- Input and output ---- */
 
@@ -277,36 +273,104 @@ static uint64_t count_elements(struct collection *source, enum value_type type)
     return type == VALUE_ZSET ? zset_count(source) : collection_count(source);
 }
 
-/* Return `count` elements from position `first` on. With `backward`, the positions of a list or a
- * sorted set count from its end. */
-static struct items read_elements(struct data_call *call, const struct data_key *key,
-                                  struct collection *source, uint64_t first, size_t count,
-                                  bool backward)
-{
-    struct items items = {data_alloc_array(call, count, sizeof(struct item)), 0};
-    uint64_t rank = backward ? count_elements(source, key->value.type) - first - count : first;
-    struct element element;
+/* The elements of a list, a set or a sorted set. */
+struct source_iterator {
+    enum value_type type;
+    uint64_t left;
+    union {
+        struct collection_iterator list;
+        struct member_iterator set;
+        struct zset_iterator zset;
+    };
+};
 
-    if (key->value.type == VALUE_SET) {
-        struct member_iterator members = member_iterate(call, source, &SET_MEMBERS);
-        for (uint64_t i = 0; items.count < count && member_next(&members, &element); i++) {
-            if (i >= first) {
-                items.at[items.count++] = (struct item){.element = element.key};
-            }
+/* Iterate over `count` elements from position `first` on. With `backward`, the positions of a list
+ * or a sorted set count from its end. */
+static struct source_iterator iterate(struct data_call *call, struct collection *source,
+                                      uint64_t first, uint64_t count, bool backward)
+{
+    struct source_iterator iterator = {.type = collection_key(source)->value.type, .left = count};
+    uint64_t rank = backward ? count_elements(source, iterator.type) - first - count : first;
+    struct element skipped;
+
+    if (iterator.type == VALUE_SET) {
+        iterator.set = member_iterate(call, source, &SET_MEMBERS);
+        for (uint64_t i = 0; i < first && member_next(&iterator.set, &skipped); i++) {
+            collection_release_pages(call);
         }
-    } else if (key->value.type == VALUE_ZSET) {
-        struct zset_iterator entries =
-            zset_iterate(source, (struct zset_range){rank, count}, backward);
-        for (struct zset_entry entry; zset_next(&entries, &entry);) {
-            items.at[items.count++] = (struct item){.element = entry.member};
-        }
+    } else if (iterator.type == VALUE_ZSET) {
+        iterator.zset = zset_iterate(source, (struct zset_range){rank, count}, backward);
     } else {
-        struct collection_iterator elements = collection_iterate(source, rank, count, backward);
-        while (collection_next(&elements, &element)) {
-            items.at[items.count++] = (struct item){.element = element.value};
-        }
+        iterator.list = collection_iterate(source, rank, count, backward);
+    }
+    return iterator;
+}
+
+/* Set `*item` to the next element, without a weight. Return false at the end. */
+static bool next_item(struct source_iterator *iterator, struct item *item)
+{
+    struct element element = {0};
+    struct zset_entry entry = {0};
+    bool found;
+
+    if (iterator->left == 0) {
+        return false;
+    }
+    iterator->left--;
+    if (iterator->type == VALUE_SET) {
+        found = member_next(&iterator->set, &element);
+        *item = (struct item){.element = element.key};
+    } else if (iterator->type == VALUE_ZSET) {
+        found = zset_next(&iterator->zset, &entry);
+        *item = (struct item){.element = entry.member};
+    } else {
+        found = collection_next(&iterator->list, &element);
+        *item = (struct item){.element = element.value};
+    }
+    return found;
+}
+
+static struct items read_items(struct data_call *call, struct source_iterator elements)
+{
+    struct items items = {data_alloc_array(call, elements.left, sizeof(struct item)), 0};
+
+    for (struct item item; next_item(&elements, &item);) {
+        items.at[items.count++] = item;
     }
     return items;
+}
+
+/* Set `*items` to all elements in their order. Return the result of weigh. */
+static bool sort_all(const struct sort *sort, struct source_iterator elements, struct items *items)
+{
+    *items = read_items(sort->call, elements);
+    if (!weigh(sort, *items)) {
+        return false;
+    }
+    merge_sort(sort->call, items->at, items->count, sizeof(struct item),
+               COMPARE[sort->alpha][sort->descending]);
+    return true;
+}
+
+/* Do the same as sort_all for elements that are their own weights, but keep only the first
+ * `count`. */
+static bool sort_first(const struct sort *sort, struct source_iterator elements, uint64_t count,
+                       struct items *items)
+{
+    struct selection selection = {.call = sort->call,
+                                  .item_size = sizeof(struct item),
+                                  .compare = COMPARE[sort->alpha][sort->descending],
+                                  .count_max = count};
+
+    for (struct item item; next_item(&elements, &item);) {
+        if (!weigh(sort, (struct items){selection_add(&selection, &item), 1})) {
+            return false;
+        }
+        collection_release_pages(sort->call);
+    }
+    selection_sort(&selection);
+    *items = (struct items){selection.items, selection.count};
+    return true;
 }
 
 /* Set `*items` to the sorted and limited elements of an existing key. Return false after replying
@@ -329,15 +393,17 @@ static bool select_items(struct sort *sort, const struct data_key *key, struct i
     uint64_t total = count_elements(source, type), first;
     size_t count = limit_range(sort, total, &first);
     if (sort->keep_order) {
-        *items = read_elements(call, key, source, first, count, sort->descending);
+        *items = read_items(call, iterate(call, source, first, count, sort->descending));
         return true;
     }
-    struct items all = read_elements(call, key, source, 0, total, false /* backward */);
-    if (!weigh(sort, all)) {
+    struct source_iterator elements = iterate(call, source, 0, total, false /* backward */);
+    struct items all;
+    bool needs_all = sort->by.has_star || first + count == total;
+    if (!(needs_all ? sort_all(sort, elements, &all)
+                    : sort_first(sort, elements, first + count, &all))) {
         reply_error(call->reply, "ERR One or more scores can't be converted into double");
         return false;
     }
-    sort_items(sort, all);
     *items = (struct items){all.at + first, count};
     return true;
 }

@@ -161,6 +161,7 @@ static uint64_t trim_acknowledged(struct stream *stream, const struct stream_tri
     uint64_t kept = 0, removed = 0;
 
     while (removed < count && kept + removed < end) {
+        collection_release_pages(stream->call);
         struct stream_id id = stream_id_at(stream, kept);
         if (!groups_have_read(stream, id)) {
             break;
@@ -289,6 +290,7 @@ void apply_xdel(struct data_call *call)
         return;
     }
     for (uint32_t i = 2; i < call->argc && stream_exists(stream); i++) {
+        collection_release_pages(call);
         struct stream_id id;
         if (!stream_id_parse(call->reply, call->argv[i], &id)) {
             return; /* The stream is not saved, so nothing is deleted. */
@@ -391,6 +393,7 @@ void apply_xdelex(struct data_call *call)
     uint64_t old_length = stream->length;
     reply_array(call->reply, request.ids_count);
     for (uint32_t i = 0; i < request.ids_count; i++) {
+        collection_release_pages(call);
         data_charge(call, 1);
         reply_integer(call->reply, !exists        ? DELETION_NOT_FOUND
                                    : acknowledges ? acknowledge_and_delete(&request, &group, ids[i])

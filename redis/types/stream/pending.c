@@ -38,6 +38,7 @@ void apply_xack(struct data_call *call)
     }
     bool has_group = group_find(stream, call->argv[2], &group);
     for (uint32_t i = 3; i < call->argc && has_group; i++) {
+        collection_release_pages(call);
         struct stream_id id;
         struct group_pending pending;
         if (!stream_id_parse(call->reply, call->argv[i], &id)) {
@@ -106,6 +107,8 @@ static void reply_summary(struct reply *reply, const struct group *group)
         reply_bulk(reply, name);
         reply_bulk_u64(reply, group_pending_count(group, &name));
         consumers_count++;
+        name = collection_keep(group->stream->call, name);
+        collection_release_pages(group->stream->call);
     }
     reply_array_since(reply, start, consumers_count);
 }
@@ -129,6 +132,7 @@ static void reply_filtered(struct reply *reply, const struct group *group,
             reply_integer(reply, (int64_t)pending.deliveries_count);
             count++;
         }
+        collection_release_pages(group->stream->call);
     }
     reply_array_since(reply, start, (size_t)count);
 }
@@ -316,6 +320,7 @@ void apply_xclaim(struct data_call *call)
     }
     size_t start = call->reply->buf->size;
     for (uint32_t i = 0; i < ids_count; i++) {
+        collection_release_pages(call);
         claim_id(&claim, ids[i]);
     }
     reply_array_since(call->reply, start, claim.claimed_count);
@@ -370,6 +375,7 @@ void apply_xautoclaim(struct data_call *call)
             stream_id_list_append(&removed, data_arena(call), pending.id);
         }
         left -= result != CLAIM_TOO_RECENT;
+        collection_release_pages(call);
     }
     /* The reply starts with the ID at which the next call continues. */
     size_t end = reply->buf->size;

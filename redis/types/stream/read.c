@@ -257,6 +257,7 @@ static bool reply_idle(struct read_request *request, struct group *group,
             group_index_remove(group, &pending);
             gone_count++;
         }
+        collection_release_pages(request->call);
     }
     if (was_extended || gone_count > 0) {
         retry_in(request, 1); /* The work on the index may be unfinished. */
@@ -371,6 +372,7 @@ static bool serve_history(const struct read_request *request, const struct group
     size_t entries_start = reply->buf->size;
     for (; count < request->count_max && group_pending_next(&cursor, &pending); count++) {
         deliver_again(group, &pending);
+        collection_release_pages(request->call);
     }
     reply_array_since(reply, entries_start, count);
 

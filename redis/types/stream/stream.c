@@ -101,7 +101,7 @@ bool stream_set_history(struct stream *stream, struct stream_id last_id, uint64_
 
 struct buf stream_buffer(const struct stream *stream, size_t size)
 {
-    return arena_buf(data_arena(stream->call), size);
+    return arena_buf(data_temporary_arena(stream->call), size);
 }
 
 /* ---- Reading entries ---- */
@@ -136,7 +136,7 @@ static struct stream_entry decode_entry(struct stream *stream, struct stream_id 
     if (count == 0 || count % 2 != 0 || count > reader_left(&in) || count > UINT32_MAX) {
         collection_fail_corrupt(stream->collection);
     }
-    struct bytes *strings = ARENA_ARRAY(data_arena(stream->call), struct bytes, count);
+    struct bytes *strings = ARENA_ARRAY(data_temporary_arena(stream->call), struct bytes, count);
     for (uint64_t i = 0; i < count; i++) {
         strings[i] = reader_bytes(&in, reader_varint(&in));
     }

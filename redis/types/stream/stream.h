@@ -84,7 +84,8 @@ void stream_notify(struct stream *stream, const char *event);
  * below the last entry, or if `entries_added` is below the length or above INT64_MAX. */
 MUST_CHECK bool stream_set_history(struct stream *stream, struct stream_id last_id,
                                    uint64_t entries_added, struct stream_id max_deleted_id);
-/* Return an empty buffer for at most `size` bytes in data_arena. It must not be released. */
+/* Return an empty buffer for at most `size` bytes in data_temporary_arena. It must not be
+ * released. */
 struct buf stream_buffer(const struct stream *stream, size_t size);
 
 /* ---- Entries. An index counts entries from 0. ---- */

@@ -107,6 +107,7 @@ static void reply_full_group(struct reply *reply, const struct group *group, uin
     reply_bulk_text(reply, "consumers");
     reply_array(reply, consumers_count);
     for (uint64_t i = 0; i < consumers_count; i++) {
+        collection_release_pages(group->stream->call); /* This invalidates group->name. */
         struct group_consumer consumer = group_consumer_at(group, i);
         reply_map(reply, 5);
         reply_name_field(reply, consumer.name);
@@ -176,6 +177,7 @@ void apply_xinfo_groups(struct data_call *call)
     }
     reply_array(reply, stream->groups_count);
     for (uint64_t i = 0; i < stream->groups_count; i++) {
+        collection_release_pages(call);
         struct group group = group_at(stream, i);
         reply_map(reply, 6);
         reply_name_field(reply, group.name);
@@ -197,6 +199,7 @@ void apply_xinfo_consumers(struct data_call *call)
     uint64_t count = group_consumers_count(&group);
     reply_array(reply, count);
     for (uint64_t i = 0; i < count; i++) {
+        collection_release_pages(call);
         struct group_consumer consumer = group_consumer_at(&group, i);
         reply_map(reply, 4);
         reply_name_field(reply, consumer.name);

@@ -110,6 +110,7 @@ static int64_t count_bits(const struct string_value *string, uint64_t first, uin
                 count += bit_at(extent.bytes.data, i++);
             }
         }
+        collection_release_pages(string->call);
     }
     return count;
 }
@@ -134,6 +135,7 @@ static int64_t find_bit(const struct string_value *string, uint64_t first, uint6
             }
         }
         first = base + end;
+        collection_release_pages(string->call);
     }
     return !bit && first <= last ? (int64_t)first : -1;
 }

@@ -23,6 +23,7 @@ struct tree_overflow {
     const uint8_t *data;        /* All bytes; NULL until they are read. */
     struct tree_overflow *next; /* In the tree's list. */
     bool is_used;               /* tree_save has found it in a node. */
+    bool is_temporary;          /* It belongs to a temporary leaf, and is in no list. */
 };
 
 /* The totals of the elements below a node. */
@@ -52,7 +53,8 @@ struct tree_node {
     struct tree_entry *entries;
     uint32_t count, capacity;
     uint8_t level;
-    bool dirty; /* The node differs from its page. */
+    bool dirty;        /* The node differs from its page. */
+    bool is_temporary; /* A leaf that tree_drop_temporary discards, and that must not change. */
     struct tree_totals totals;
     size_t size; /* The sum of tree_entry_size. */
 };

@@ -10,6 +10,11 @@ struct removed_page {
     struct removed_page *next;
 };
 
+struct temporary_leaf {
+    struct tree_child *child; /* A change may have given it a lasting node since. */
+    struct temporary_leaf *next;
+};
+
 struct tree {
     struct arena *arena;
     const struct tree_store *store;
@@ -24,7 +29,12 @@ struct tree {
     /* The leaf of the last lookup, or NULL after a change, and the rank of its first element. */
     const struct tree_node *recent;
     uint64_t recent_first;
+    struct temporary_leaf *temporary_leaves;
+    struct arena *temporary_arena; /* Of those leaves. */
 };
+
+/* What the caller of a search will do with the leaf. */
+enum purpose { TO_READ, TO_CHANGE };
 
 /* The way from the root to a position in a leaf. The arrays are indexed by level. */
 struct path {
@@ -92,7 +102,8 @@ static struct bytes text_new(struct tree *tree, struct bytes bytes)
 
 static void read_overflow(struct tree *tree, struct tree_overflow *overflow)
 {
-    uint8_t *data = arena_alloc(tree->arena, overflow->size);
+    struct arena *arena = overflow->is_temporary ? tree->temporary_arena : tree->arena;
+    uint8_t *data = arena_alloc(arena, overflow->size);
     uint64_t count = (overflow->size - 1) / TREE_OVERFLOW_PAGE_SIZE + 1;
 
     for (uint64_t i = 0, prefetched = 0; i < count; i++) {
@@ -101,7 +112,8 @@ static void read_overflow(struct tree *tree, struct tree_overflow *overflow)
         while (prefetched < end) {
             tree->store->prefetch(tree->context, overflow->page + prefetched++);
         }
-        struct bytes part = tree->store->read(tree->context, overflow->page + i, overflow->version);
+        struct bytes part =
+            tree->store->read_temporary(tree->context, overflow->page + i, overflow->version);
         if (part.size != overflow_page_size(overflow, at)) {
             fail(tree);
         }
@@ -224,24 +236,78 @@ struct tree *tree_open(const struct bytes *root, struct arena *arena,
     return tree;
 }
 
+static struct tree_node *decode_child(struct tree *tree, const struct tree_node *parent,
+                                      const struct tree_child *child, struct bytes page,
+                                      struct arena *arena)
+{
+    struct reader in = reader_of(page);
+    struct tree_node *node = tree_node_decode(&in, arena);
+
+    if (node == NULL || node->level + 1 != parent->level ||
+        node->totals.count != child->totals.count || node->totals.size != child->totals.size) {
+        fail(tree);
+    }
+    return node;
+}
+
+/* Return child `index` as a node that may be changed. It is read if necessary. */
 static struct tree_node *child_node(struct tree *tree, const struct tree_node *parent,
                                     uint32_t index)
 {
     struct tree_child *child = parent->entries[index].child;
 
     ASSERT(parent->level > 0 && index < parent->count);
+    if (child->node == NULL || child->node->is_temporary) {
+        struct bytes page = tree->store->read(tree->context, child->page, child->version);
+        child->node = decode_child(tree, parent, child, page, tree->arena);
+        visit_overflows(tree, child->node, add_overflow);
+    }
+    return child->node;
+}
+
+static void mark_temporary(struct tree *tree, struct tree_overflow *overflow)
+{
+    (void)tree;
+    overflow->is_temporary = true;
+}
+
+/* Return a child like child_node. A leaf that is only read may be temporary. */
+static struct tree_node *child_for(struct tree *tree, const struct tree_node *parent,
+                                   uint32_t index, enum purpose purpose)
+{
+    struct tree_child *child = parent->entries[index].child;
+
+    if (purpose == TO_CHANGE || parent->level > 1) {
+        return child_node(tree, parent, index);
+    }
     if (child->node != NULL) {
         return child->node;
     }
-    struct reader in = reader_of(tree->store->read(tree->context, child->page, child->version));
-    struct tree_node *node = tree_node_decode(&in, tree->arena);
-    if (node == NULL || node->level + 1 != parent->level ||
-        node->totals.count != child->totals.count || node->totals.size != child->totals.size) {
-        fail(tree);
+    struct arena *arena = tree->store->temporary_arena(tree->context);
+    if (arena == NULL) {
+        return child_node(tree, parent, index);
     }
-    visit_overflows(tree, node, add_overflow);
-    child->node = node;
-    return node;
+    struct bytes page = tree->store->read_temporary(tree->context, child->page, child->version);
+    struct temporary_leaf *leaf = arena_alloc(arena, sizeof(*leaf));
+    *leaf = (struct temporary_leaf){child, tree->temporary_leaves};
+    tree->temporary_leaves = leaf;
+    tree->temporary_arena = arena;
+    child->node = decode_child(tree, parent, child, page, arena);
+    child->node->is_temporary = true;
+    visit_overflows(tree, child->node, mark_temporary);
+    return child->node;
+}
+
+void tree_drop_temporary(struct tree *tree)
+{
+    for (struct temporary_leaf *leaf = tree->temporary_leaves; leaf != NULL; leaf = leaf->next) {
+        if (leaf->child->node->is_temporary) {
+            leaf->child->node = NULL;
+            leaf->child->prefetched = false;
+        }
+    }
+    tree->temporary_leaves = NULL;
+    tree->recent = NULL;
 }
 
 static void save_children(struct tree *tree, struct tree_node *parent)
@@ -327,7 +393,7 @@ static void end_path(struct tree *tree, struct path *path, struct tree_node *lea
 }
 
 /* Find the place of `key`. Return true if an element has the key. */
-static bool seek_key(struct tree *tree, struct bytes key, struct path *path)
+static bool seek_key(struct tree *tree, struct bytes key, enum purpose purpose, struct path *path)
 {
     struct tree_node *node = tree->root;
     bool is_equal;
@@ -341,7 +407,7 @@ static bool seek_key(struct tree *tree, struct bytes key, struct path *path)
         }
         path->nodes[node->level] = node;
         path->indexes[node->level] = index;
-        node = child_node(tree, node, index);
+        node = child_for(tree, node, index, purpose);
     }
     uint32_t index = lower_bound(tree, node, 0, key, &is_equal);
     path->rank += index;
@@ -370,7 +436,8 @@ static void prefetch_leaves(struct tree *tree, const struct tree_node *parent, u
 }
 
 /* Find the element of `rank`, or the end of the last leaf if `rank` is the number of elements. */
-static void seek_rank(struct tree *tree, uint64_t rank, int64_t ahead, struct path *path)
+static void seek_rank(struct tree *tree, uint64_t rank, int64_t ahead, enum purpose purpose,
+                      struct path *path)
 {
     struct tree_node *node = tree->root;
 
@@ -387,7 +454,7 @@ static void seek_rank(struct tree *tree, uint64_t rank, int64_t ahead, struct pa
         }
         path->nodes[node->level] = node;
         path->indexes[node->level] = index;
-        node = child_node(tree, node, index);
+        node = child_for(tree, node, index, purpose);
     }
     end_path(tree, path, node, (uint32_t)rank);
 }
@@ -395,7 +462,7 @@ static void seek_rank(struct tree *tree, uint64_t rank, int64_t ahead, struct pa
 bool tree_find(struct tree *tree, struct bytes key, uint64_t *rank)
 {
     struct path path;
-    bool found = seek_key(tree, key, &path);
+    bool found = seek_key(tree, key, TO_READ, &path);
 
     *rank = path.rank;
     return found;
@@ -406,7 +473,7 @@ static inline const struct tree_entry *entry_at(struct tree *tree, uint64_t rank
     ASSERT(rank < tree_count(tree));
     if (tree->recent == NULL || rank - tree->recent_first >= tree->recent->count) {
         struct path path;
-        seek_rank(tree, rank, ahead, &path);
+        seek_rank(tree, rank, ahead, TO_READ, &path);
     }
     return &tree->recent->entries[rank - tree->recent_first];
 }
@@ -529,6 +596,7 @@ static void split_child(struct tree *tree, struct tree_node *parent, uint32_t in
 /* Update the nodes of a path whose leaf has changed, and split those that are overfull. */
 static void update_path(struct tree *tree, const struct path *path, enum growth growth)
 {
+    ASSERT(!path->nodes[0]->is_temporary);
     tree->recent = NULL;
     tree_node_update(path->nodes[0]);
     for (unsigned level = 1; level <= tree->root->level; level++) {
@@ -574,7 +642,7 @@ bool tree_put(struct tree *tree, struct element element)
 {
     struct path path;
 
-    if (seek_key(tree, element.key, &path)) {
+    if (seek_key(tree, element.key, TO_CHANGE, &path)) {
         replace(tree, &path, element.value);
         return false;
     }
@@ -586,7 +654,7 @@ void tree_insert_at(struct tree *tree, uint64_t rank, struct element element)
 {
     struct path path;
 
-    seek_rank(tree, rank, 0, &path);
+    seek_rank(tree, rank, 0, TO_CHANGE, &path);
     insert(tree, &path, element);
 }
 
@@ -594,7 +662,7 @@ void tree_set_at(struct tree *tree, uint64_t rank, struct bytes value)
 {
     struct path path;
 
-    seek_rank(tree, rank, 0, &path);
+    seek_rank(tree, rank, 0, TO_CHANGE, &path);
     replace(tree, &path, value);
 }
 
@@ -638,7 +706,7 @@ static bool fit_together(struct tree *tree, const struct tree_node *parent, uint
 
     for (uint32_t i = first; i <= last; i++) {
         const struct tree_child *child = parent->entries[i].child;
-        if (parent->level == 1 && child->node == NULL) {
+        if (parent->level == 1 && (child->node == NULL || child->node->is_temporary)) {
             size += tree_leaf_size(child->totals);
             count += child->totals.count;
         } else {

@@ -21,7 +21,9 @@
  * only when their bytes are needed, and removed with the entry. Such an entry is never in a root
  * leaf.
  *
- * All memory comes from the tree's arena. Pure. */
+ * All memory comes from the tree's arena, with one exception. While the store offers a temporary
+ * arena, the leaves that are only read are decoded there, so a search of any length needs little
+ * memory. A change reads its leaf again, into the tree's arena. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -49,6 +51,10 @@ struct tree_store {
     /* Return the contents that `write` received for this page and version. They must stay valid as
      * long as the arena. */
     struct bytes (*read)(void *context, uint64_t page, uint64_t version);
+    /* Do the same as `read`, but the contents need only stay valid until tree_drop_temporary. */
+    struct bytes (*read_temporary)(void *context, uint64_t page, uint64_t version);
+    /* Return memory that lives until tree_drop_temporary, or NULL to have the leaves kept. */
+    struct arena *(*temporary_arena)(void *context);
     /* Note that a page will probably be read soon. */
     void (*prefetch)(void *context, uint64_t page);
     /* Store a copy of `contents`. */
@@ -69,6 +75,10 @@ struct tree *tree_open(const struct bytes *root, struct arena *arena,
 /* Write and remove the pages that have changed, and return `prefix` followed by the encoded root.
  * The tree stays usable. */
 struct bytes tree_save(struct tree *tree, struct bytes prefix);
+
+/* Discard the temporary leaves, so that the store can free them. The elements that the tree has
+ * returned become invalid. */
+void tree_drop_temporary(struct tree *tree);
 
 /* Return the number of elements. */
 uint64_t tree_count(const struct tree *tree);

@@ -202,18 +202,17 @@ static struct result filter_first(struct data_call *call, const struct request *
     if (first->count == 0) {
         return result;
     }
-    if (request->output != OUTPUT_COUNT) {
-        result.entries = data_alloc_array(call, first->count, sizeof(struct zset_entry));
-    }
     struct collection_iterator iterator =
         collection_iterate(first->collection, 0, first->count, false);
-    while (collection_next(&iterator, &element)) {
+    for (; collection_next(&iterator, &element); collection_release_pages(call)) {
         struct zset_entry entry = entry_of(first, element);
         data_charge(call, request->inputs_count - 1);
         if (!probe_others(request, element.key, &entry.score)) {
             continue;
         }
-        if (result.entries != NULL) {
+        if (request->output != OUTPUT_COUNT) {
+            entry.member = collection_keep(call, entry.member);
+            result.entries = data_grow_array(call, result.entries, result.count, sizeof(entry));
             result.entries[result.count] = entry;
         }
         if (++result.count == request->limit) {

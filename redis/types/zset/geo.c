@@ -101,6 +101,7 @@ void apply_geopos(struct data_call *call)
     }
     reply_array(call->reply, call->argc - 2);
     for (uint32_t i = 2; i < call->argc; i++) {
+        collection_release_pages(call);
         double score;
         if (zset_get(call, zset, call->argv[i], &score)) {
             geo_reply_point(call->reply, geohash_decode(score));
@@ -119,6 +120,7 @@ void apply_geohash(struct data_call *call)
     }
     reply_array(call->reply, call->argc - 2);
     for (uint32_t i = 2; i < call->argc; i++) {
+        collection_release_pages(call);
         char text[GEOHASH_TEXT_SIZE];
         double score;
         if (zset_get(call, zset, call->argv[i], &score)) {

@@ -1,11 +1,9 @@
 #include "redis/types/zset/geo_search.h"
 
-#include "redis/types/merge_sort.h"
+#include "redis/types/selection.h"
 #include "redis/types/zset/geo.h"
 #include "redis/types/zset/score.h"
 #include "redis/types/zset/zset.h"
-
-#include <string.h>
 
 enum order { ORDER_NONE, ORDER_ASCENDING, ORDER_DESCENDING };
 
@@ -23,13 +21,13 @@ struct search {
 };
 
 struct match {
-    struct zset_entry entry;
+    struct zset_entry entry; /* First, for selection.h. */
     double distance_m;
 };
 
 struct matches {
     struct match *items;
-    size_t count, capacity;
+    size_t count;
 };
 
 /* ---- Parsing. Each function returns false after replying with an error. ---- */
@@ -248,19 +246,6 @@ static bool parse_search(struct data_call *call, struct search *search)
 
 /* ---- Searching ---- */
 
-static void add_match(struct data_call *call, struct matches *matches, struct match match)
-{
-    if (matches->count == matches->capacity) {
-        matches->capacity = MAX(2 * matches->capacity, (size_t)16);
-        struct match *items = ARENA_ARRAY(data_arena(call), struct match, matches->capacity);
-        if (matches->count > 0) {
-            memcpy(items, matches->items, matches->count * sizeof(*items));
-        }
-        matches->items = items;
-    }
-    matches->items[matches->count++] = match;
-}
-
 static int compare_ascending(struct data_call *call, const void *a, const void *b)
 {
     const struct match *left = a, *right = b;
@@ -279,7 +264,12 @@ static struct matches find_matches(struct data_call *call, const struct search *
     struct geohash_range cells[GEOHASH_COVER_MAX];
     unsigned cells_count = zset_count(search->source) > 0 ? geohash_cover(&search->area, cells) : 0;
     size_t enough = search->any ? search->count : SIZE_MAX;
-    struct matches matches = {.count = 0};
+    struct selection matches = {
+        .call = call,
+        .item_size = sizeof(struct match),
+        .compare = search->order == ORDER_DESCENDING ? compare_descending : compare_ascending,
+        .count_max = search->count > 0 ? search->count : UINT64_MAX,
+    };
 
     for (unsigned i = 0; i < cells_count && matches.count < enough; i++) {
         uint64_t first = zset_count_below(search->source, cells[i].min, false);
@@ -291,19 +281,16 @@ static struct matches find_matches(struct data_call *call, const struct search *
             struct geo_point point = geohash_decode(match.entry.score);
             data_charge_bytes(call, search->area.vertices_count * sizeof(point));
             if (geohash_contains(&search->area, point, &match.distance_m)) {
-                add_match(call, &matches, match);
+                (void)selection_add(&matches, &match);
             }
+            collection_release_pages(call);
         }
     }
     /* COUNT without ANY asks for the nearest matches. */
     if (search->order != ORDER_NONE || (search->count > 0 && !search->any)) {
-        merge_sort(call, matches.items, matches.count, sizeof(struct match),
-                   search->order == ORDER_DESCENDING ? compare_descending : compare_ascending);
+        selection_sort(&matches);
     }
-    if (search->count > 0) {
-        matches.count = MIN(matches.count, search->count);
-    }
-    return matches;
+    return (struct matches){matches.items, matches.count};
 }
 
 static void reply_match(struct reply *reply, const struct search *search, struct match match)

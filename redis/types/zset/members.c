@@ -59,6 +59,7 @@ void zadd_entries(struct data_call *call, const struct zset_entry *entries, size
         return;
     }
     for (size_t i = 0; i < count; i++) {
+        collection_release_pages(call);
         entry = entries[i];
         result = add_entry(call, zset, &entry, options);
         data_note_written(call, entry.member, increments);
@@ -157,6 +158,7 @@ void apply_zrem(struct data_call *call)
         return;
     }
     for (uint32_t i = 2; i < call->argc; i++) {
+        collection_release_pages(call);
         removed += zset_remove(call, zset, call->argv[i]);
     }
     if (removed > 0) {
@@ -185,6 +187,7 @@ void apply_zscore(struct data_call *call)
         reply_array(call->reply, call->argc - 2);
     }
     for (uint32_t i = 2; i < call->argc; i++) {
+        collection_release_pages(call);
         double score;
         if (zset_get(call, zset, call->argv[i], &score)) {
             reply_double(call->reply, score);

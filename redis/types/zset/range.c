@@ -177,7 +177,8 @@ static uint64_t lex_rank(struct data_call *call, struct collection *zset, double
 /* Find a lexicographic range among members with different scores. Redis leaves the result
  * unspecified. This scan gives its result for small sets: the members from the first one that is
  * within the starting bound, until one is beyond the other bound. */
-static struct zset_range scan_lex(struct collection *zset, const struct query *query)
+static struct zset_range scan_lex(struct data_call *call, struct collection *zset,
+                                  const struct query *query)
 {
     uint64_t total = zset_count(zset);
     int side = query->is_reverse ? -1 : 1;
@@ -197,6 +198,7 @@ static struct zset_range scan_lex(struct collection *zset, const struct query *q
         } else {
             break;
         }
+        collection_release_pages(call);
     }
     return (struct zset_range){query->is_reverse ? total - before - count : before, count};
 }
@@ -212,7 +214,7 @@ static struct zset_range resolve_lex(struct data_call *call, struct collection *
         return (struct zset_range){0, 0};
     }
     if (first.score != last.score && (min->infinity == 0 || max->infinity == 0)) {
-        return scan_lex(zset, query);
+        return scan_lex(call, zset, query);
     }
     uint64_t end = lex_rank(call, zset, first.score, max, !max->is_exclusive);
     return ranks_between(lex_rank(call, zset, first.score, min, min->is_exclusive), end);

@@ -45,6 +45,7 @@ enum {
 };
 
 struct cell {
+    uint8_t type;
     uint64_t version;
     struct bytes bytes;
     int64_t expiry_ms;
@@ -155,6 +156,7 @@ static inline void answer_read(struct bytes key, struct txn_read_waiter waiter)
     const struct cell *cell = cell_of(key);
     const struct txn_read_result result = {.record = {.key = key,
                                                       .live = cell->version != 0,
+                                                      .type = cell->type,
                                                       .value = cell->bytes,
                                                       .expiry_ms = cell->expiry_ms,
                                                       .stamp.timestamp = cell->version}};

@@ -1,6 +1,7 @@
 /* tests/unit/txn/scheduler/test_txn_scheduler.c - batching, routing, retries, tokens and limits.
  */
 #include "base/time_units.h"
+#include "quorum/record/page.h"
 #include "tests/unit/txn/scheduler/scheduler_world.h"
 #include "txn/scheduler/constants.h"
 
@@ -775,17 +776,28 @@ TEST(many_keys_are_loaded_in_bounded_steps_and_executed_once)
     }
 }
 
+/* Return a head of `size` bytes that even a large view keeps. */
+static struct bytes hash_with_ttl(size_t size)
+{
+    struct buf head = arena_buf(&world.arena, size);
+
+    memset(head.data, 0, size);
+    page_head_begin(&head, NULL);
+    page_head_put_ttls(&head, &(struct field_ttls){.count = 1, .first_ms = INT64_MAX / 2});
+    return (struct bytes){head.data, size};
+}
+
 TEST(loading_stops_when_the_declared_keys_exceed_the_size_limit)
 {
     enum { KEYS = 1000, VALUE_SIZE = 64 * 1024 };
 
     world_init(3);
     world.nodes[0].config.txn_bytes_max = 1 << 20;
-    struct bytes value = {arena_alloc_zero(&world.arena, VALUE_SIZE), VALUE_SIZE};
+    struct bytes value = hash_with_ttl(VALUE_SIZE);
     struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
     for (uint32_t i = 0; i < KEYS; i++) {
         keys[i] = wide_key(&world.arena, i);
-        *cell_of(keys[i]) = (struct cell){.version = 1, .bytes = value};
+        *cell_of(keys[i]) = (struct cell){.type = VALUE_HASH, .version = 1, .bytes = value};
     }
     const struct outcome_of_request *result =
         start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = KEYS});
@@ -807,11 +819,11 @@ TEST(loading_stops_when_the_memory_budget_refuses)
         struct budget budget = {.limit = &CASES[c].limit, .buffers = CASES[c].buffers};
         world_init(3);
         world.nodes[0].env.options.budget = &budget;
-        struct bytes value = {arena_alloc_zero(&world.arena, VALUE_SIZE), VALUE_SIZE};
+        struct bytes value = hash_with_ttl(VALUE_SIZE);
         struct bytes *keys = ARENA_ARRAY(&world.arena, struct bytes, KEYS);
         for (uint32_t i = 0; i < KEYS; i++) {
             keys[i] = wide_key(&world.arena, i);
-            *cell_of(keys[i]) = (struct cell){.version = 1, .bytes = value};
+            *cell_of(keys[i]) = (struct cell){.type = VALUE_HASH, .version = 1, .bytes = value};
         }
         const struct outcome_of_request *result =
             start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = KEYS});

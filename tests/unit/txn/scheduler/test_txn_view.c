@@ -315,6 +315,72 @@ TEST(the_copies_of_long_keys_are_claimed_before_they_are_read)
 }
 END_TEST
 
+static void supply(struct txn_view *view, struct bytes name, size_t size)
+{
+    static const uint8_t ZEROS[1000];
+
+    txn_view_supply(view, &(struct txn_record){.key = name, .live = true, .value = {ZEROS, size}});
+}
+
+TEST(a_view_omits_values_once_it_is_large_unless_they_are_tiny)
+{
+    unsigned loads = 0;
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){.keys_max = 100,
+                                                                    .bytes_max = 20000,
+                                                                    .large_size = 5000,
+                                                                    .load = count_load,
+                                                                    .context = &loads});
+    const struct bytes names[] = {key(view, "a"), key(view, "b"), key(view, "c")};
+    struct txn_value value;
+
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        txn_view_prefetch(view, names[i]);
+    }
+    ck_assert(txn_view_hold(view, 5000 - txn_view_size(view)));
+    supply(view, names[0], 1000); /* The view is exactly at `large_size`. */
+    supply(view, names[1], 100);
+    supply(view, names[2], 101);
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        ck_assert_int_eq(txn_view_get(view, names[i], &value), TXN_GET_FOUND);
+        ck_assert_uint_eq(value.omitted_size, i == 2 ? 101 : 0);
+    }
+    ck_assert(!txn_view_keep_value(view, names[2], NOW_MS)); /* No replica would keep it. */
+    txn_view_free(view);
+}
+END_TEST
+
+TEST(a_release_frees_only_the_pages_that_nothing_keeps)
+{
+    enum { PASSED, KEPT, STALE, UNREAD, COUNT };
+    unsigned loads = 0;
+    struct txn_view *view = txn_view_new(
+        &(struct txn_view_options){.large_size = 1, .load = count_load, .context = &loads});
+    const struct collection_id id = collection_id_make(1, 2, 3);
+    struct bytes pages[COUNT];
+    struct txn_value value;
+
+    for (unsigned i = 0; i < COUNT; i++) {
+        pages[i] = page_key(txn_view_arena(view), &id, 1 + i);
+        supply(view, pages[i], 1000);
+        ck_assert(i == UNREAD || txn_view_peek_temporary(view, pages[i], &value) == TXN_GET_FOUND);
+    }
+    ck_assert_int_eq(txn_view_peek(view, pages[KEPT], &value), TXN_GET_FOUND);
+    txn_view_reload(view, pages[STALE]);
+    supply(view, pages[STALE], 500);
+    ck_assert_uint_eq(txn_view_used_bytes(view), 3000);
+    size_t size = txn_view_size(view);
+    txn_view_release_temporary(view);
+    ck_assert_uint_eq(txn_view_used_bytes(view), 1000);
+    ck_assert_uint_eq(txn_view_size(view), size - 2000);
+    for (unsigned i = 0; i < COUNT; i++) {
+        ck_assert_int_eq(txn_view_peek_temporary(view, pages[i], &value),
+                         i == PASSED ? TXN_GET_NOT_LOADED : TXN_GET_FOUND);
+    }
+    ck_assert_uint_eq(loads, 1);
+    txn_view_free(view);
+}
+END_TEST
+
 UNIT_MAIN(the_copies_of_long_keys_are_claimed_before_they_are_read,
           the_same_bytes_need_more_memory_as_one_record_than_as_many,
           a_flush_hides_the_keys_of_its_database_from_its_own_program,
@@ -327,4 +393,6 @@ UNIT_MAIN(the_copies_of_long_keys_are_claimed_before_they_are_read,
           the_key_of_a_page_does_not_count_as_data,
           siblings_can_be_read_and_replaced_but_not_updated,
           a_write_of_an_earlier_program_changes_the_stamp,
-          repeated_reads_of_a_key_use_bounded_memory)
+          repeated_reads_of_a_key_use_bounded_memory,
+          a_view_omits_values_once_it_is_large_unless_they_are_tiny,
+          a_release_frees_only_the_pages_that_nothing_keeps)

@@ -14,7 +14,8 @@ struct disk {
     uint64_t versions[PAGES_MAX];
     struct buf root;
     uint64_t pages_count, reads_count, bytes_count;
-    struct arena arena;
+    struct arena arena, temporary;
+    bool offers_temporary;
     struct tree *tree;
     jmp_buf *on_failure;
 };
@@ -27,16 +28,32 @@ static void fail_tree(void *context)
     longjmp(*disk->on_failure, 1);
 }
 
-static struct bytes read_page(void *context, uint64_t page, uint64_t version)
+static struct bytes read_into(struct disk *disk, uint64_t page, uint64_t version,
+                              struct arena *arena)
 {
-    struct disk *disk = context;
-
     if (page >= PAGES_MAX || disk->pages[page].size == 0 || disk->versions[page] != version) {
         fail_tree(disk);
     }
     disk->reads_count++;
     disk->bytes_count += disk->pages[page].size;
-    return arena_copy_bytes(&disk->arena, buf_bytes(&disk->pages[page]));
+    return arena_copy_bytes(arena, buf_bytes(&disk->pages[page]));
+}
+
+static struct bytes read_page(void *context, uint64_t page, uint64_t version)
+{
+    return read_into(context, page, version, &((struct disk *)context)->arena);
+}
+
+static struct bytes read_temporary_page(void *context, uint64_t page, uint64_t version)
+{
+    return read_into(context, page, version, &((struct disk *)context)->temporary);
+}
+
+static struct arena *temporary_arena(void *context)
+{
+    struct disk *disk = context;
+
+    return disk->offers_temporary ? &disk->temporary : NULL;
 }
 
 static void prefetch_page(void *context, uint64_t page)
@@ -76,14 +93,23 @@ static void charge(void *context, size_t size)
     (void)context, (void)size;
 }
 
-static const struct tree_store STORE = {read_page,   prefetch_page, write_page,
-                                        remove_page, charge,        fail_tree};
+static const struct tree_store STORE = {
+    .read = read_page,
+    .read_temporary = read_temporary_page,
+    .temporary_arena = temporary_arena,
+    .prefetch = prefetch_page,
+    .write = write_page,
+    .remove = remove_page,
+    .charge = charge,
+    .fail = fail_tree,
+};
 
 static struct disk *disk_new(void)
 {
     struct disk *disk = mem_alloc_zero(1, sizeof(*disk));
 
     arena_init(&disk->arena, 64 * 1024);
+    arena_init(&disk->temporary, 4096);
     buf_init(&disk->root, 1 << 24);
     disk->tree = tree_open(NULL, &disk->arena, &STORE, disk);
     return disk;
@@ -96,12 +122,14 @@ static void disk_free(struct disk *disk)
     }
     buf_release(&disk->root);
     arena_release(&disk->arena);
+    arena_release(&disk->temporary);
     mem_free(disk);
 }
 
 static void open_root(struct disk *disk)
 {
     arena_reset(&disk->arena);
+    arena_release(&disk->temporary);
     const struct bytes root = arena_copy_bytes(&disk->arena, buf_bytes(&disk->root));
     disk->tree = tree_open(&root, &disk->arena, &STORE, disk);
 }
@@ -275,6 +303,41 @@ TEST(large_keys_and_values_are_kept_and_freed_with_their_elements)
 }
 END_TEST
 
+TEST(temporary_leaves_can_be_dropped_between_any_reads_and_changes)
+{
+    for (unsigned run = 0; run < 4; run++) {
+        struct model *model = mem_alloc_zero(1, sizeof(*model));
+        struct disk *disk = disk_new();
+        unsigned steps = run < 2 ? 1500 : 100;
+        arena_init(&model->arena, 64 * 1024);
+        prng_init(&model->prng, run);
+        model->large_size = run < 2 ? 0 : 300 * 1000;
+        disk->offers_temporary = true;
+        for (unsigned step = 0; step < steps || model->count > 0; step++) {
+            for (unsigned i = 0; i < 3 && model->count > 0; i++) {
+                size_t rank = prng_below(&model->prng, model->count);
+                ASSERT(
+                    bytes_equal(tree_at(disk->tree, rank, 0).value, model->elements[rank].value));
+            }
+            change_at_random(model, disk->tree, run % 2 == 1, 0 /* padding */, step < steps);
+            if (prng_chance(&model->prng, 10)) {
+                reopen(disk);
+            } else if (prng_chance(&model->prng, 3)) {
+                tree_drop_temporary(disk->tree);
+                arena_release(&disk->temporary);
+            }
+            if (step == steps) {
+                compare(model, disk);
+            }
+        }
+        compare(model, disk);
+        arena_release(&model->arena);
+        mem_free(model);
+        disk_free(disk);
+    }
+}
+END_TEST
+
 TEST(a_large_element_is_not_touched_for_its_neighbors)
 {
     struct disk *disk = disk_new();
@@ -430,6 +493,7 @@ TEST(a_damaged_root_or_page_is_reported_or_harmless)
 END_TEST
 
 UNIT_MAIN(large_keys_and_values_are_kept_and_freed_with_their_elements,
+          temporary_leaves_can_be_dropped_between_any_reads_and_changes,
           a_large_element_is_not_touched_for_its_neighbors,
           a_tree_equals_an_array_while_it_grows_and_shrinks,
           a_queue_has_full_pages_and_touches_only_its_ends,
