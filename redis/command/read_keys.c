@@ -47,6 +47,9 @@ enum run run_exists(struct invocation *in)
         return run_read_metadata(in);
     }
     struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
+    if (fanout == NULL) {
+        return RUN_REPLIED;
+    }
     fanout->omitted_size_min = large_read_prepare_metadata(in);
     fanout->on_end = on_end_exists;
     fanout_pump(in->call);
@@ -99,6 +102,9 @@ enum run run_mget(struct invocation *in)
 {
     struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
 
+    if (fanout == NULL) {
+        return RUN_REPLIED;
+    }
     invocation_keep_args(in);
     fanout->on_found = fanout_keep_string;
     fanout->omitted_size_min = large_read_prepare(in, OP_GET);

@@ -43,9 +43,16 @@ void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes us
 
 struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind kind)
 {
+    enum { PART_SIZE_MIN = 128 }; /* With the copies of a short key. */
     uint32_t count = (in->argc - 1) / step;
-    struct fanout *fanout = fanout_new(in->call, count);
+    uint64_t budget = *in->clients->io.budget->limit;
 
+    if (budget != 0 && (uint64_t)count * PART_SIZE_MIN > budget / 4 * 3) {
+        reply_error(&in->reply, "ERR the keys need more memory than three quarters of "
+                                "maxmemory-clients; use fewer keys at a time");
+        return NULL;
+    }
+    struct fanout *fanout = fanout_new(in->call, count);
     fanout->kind = kind;
     for (uint32_t i = 0; i < count; i++) {
         fanout_set_key(in->call, fanout->parts + i, in->argv[1 + i * step]);

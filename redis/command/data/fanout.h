@@ -51,7 +51,8 @@ struct fanout *fanout_new(struct call *call, uint32_t parts_count);
 /* Copy a client's key into `part` and encode it for the call's database. */
 void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes user);
 /* Create a fan-out with one part for each of the keys argv[1], argv[1 + step] and so on. If `step`
- * is 2, each key is followed by its value. */
+ * is 2, each key is followed by its value. Return NULL, with an error in in->reply, if the parts
+ * would not fit into the memory budget. */
 struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind kind);
 /* Start parts up to the concurrency limit. After the last part, call on_end, which may happen
  * before this function returns and may free the call. */

@@ -140,6 +140,9 @@ enum run run_del(struct invocation *in)
         return operation_run(in, &op, on_del);
     }
     struct fanout *fanout = fanout_of_keys(in, 1, OP_DEL);
+    if (fanout == NULL) {
+        return RUN_REPLIED;
+    }
     drop_duplicates(in->clients, fanout);
     fanout->on_end = on_end_del;
     fanout_pump(in->call);
@@ -168,6 +171,9 @@ enum run run_mset(struct invocation *in)
         }
     }
     struct fanout *fanout = fanout_of_keys(in, 2, OP_SET);
+    if (fanout == NULL) {
+        return RUN_REPLIED;
+    }
     drop_duplicates(in->clients, fanout);
     fanout->on_end = on_end_mset;
     fanout_pump(in->call);

@@ -58,6 +58,8 @@ def only_bytes_and_memory_limit_the_arguments(cluster):
         check_equal(client.call("CONFIG", "SET", "maxmemory-clients", "16mb"), "OK", "CONFIG SET")
         reply = client.call("EXISTS", *["k"] * 100000)
         check("more memory than three quarters" in str(reply), f"EXISTS: {reply}")
+        reply = client.call("RF.WITH", "CONSISTENCY", "quorum", "EXISTS", *["k"] * 100000)
+        check("more memory than three quarters" in str(reply), f"EXISTS key by key: {reply}")
         check_equal(client.call("EXISTS", "many"), 1, "the next command")
         check_equal(client.call("CONFIG", "SET", "maxmemory-clients", "1gb"), "OK", "CONFIG SET")
 
