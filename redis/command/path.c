@@ -49,6 +49,15 @@ static bool has_transactions(const struct invocation *in)
     return options_has_transactions(in->clients->options, in->session->database);
 }
 
+/* Return true if the session's database has transactions, and no R or W that they would ignore. */
+static bool has_transaction_quorums(const struct invocation *in)
+{
+    const struct options *node = in->clients->options;
+    const struct options_database *database = &node->databases[in->session->database];
+
+    return has_transactions(in) && database->r <= node->r && database->w <= node->w;
+}
+
 /* Return the path of a request that is alone in its session. A transaction in a database that has
  * none fails when it starts. */
 static enum command_path lone_path(const struct invocation *in)
@@ -70,8 +79,9 @@ static enum command_path lone_path(const struct invocation *in)
         break;
     case PATH_WRITE:
         if (command->is_plain == NULL || command->is_plain(in)) {
-            is_transaction |= keyspace_events_need_order(in->clients) && has_transactions(in) &&
-                              !in->has_options && consistency_is_default(in->session);
+            is_transaction |= keyspace_events_need_order(in->clients) &&
+                              has_transaction_quorums(in) && !in->has_options &&
+                              consistency_is_default(in->session);
             break;
         }
         __attribute__((fallthrough));
@@ -96,7 +106,7 @@ static bool joins_stream(const struct invocation *in)
                       (in->keyed && key_order_is_streamed(in->session, key_position(in->key)));
 
     return would_wait && in->path != PATH_HANDLER && !in->command->traits.transaction.never_joins &&
-           in->keyed && !in->exclusive && path_may_stream(in) && has_transactions(in);
+           in->keyed && !in->exclusive && path_may_stream(in) && has_transaction_quorums(in);
 }
 
 /* Return true if the quorum read of a collection's head would probably be in vain. A request with
