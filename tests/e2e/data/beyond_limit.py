@@ -237,7 +237,8 @@ def a_removal_holds_nothing_of_what_it_removes(limited, free):
 
 
 def body():
-    with Cluster(arguments().ringfort, options={"enable-debug-command": "yes"}, long_timeout=True) as cluster:
+    options = {"enable-debug-command": "yes", "txn-max-time-ms": 120000}
+    with Cluster(arguments().ringfort, options=options, long_timeout=True) as cluster:
         with cluster[0].connect(120) as limited, cluster[1].connect(120) as free:
             for database in (0, 1):
                 free.call("SELECT", database)
