@@ -1,6 +1,7 @@
 """Runs fault scripts against a cluster under load and reports the result. See docs/operating/chaos-testing.md."""
 
 import argparse
+import contextlib
 import math
 import os
 import pathlib
@@ -14,22 +15,26 @@ import time
 
 from chaos.application import GRACE_S, Application
 from chaos.base import CHECKER, COMMAND, REPORTS, RINGFORT
+from chaos.client import OWN_DATABASE, Tls, context_of
 from chaos.copies import has_redis
+from chaos.facts import verdict_of
 from chaos.finding import printable
 from chaos.folder import check_writable, new_folder, save
 from chaos.lab import CannotBuild, enter_user_namespace
 from chaos.language import BadScript, Mistake, check_option_name, reference
 from chaos.nodes import can_freeze
 from chaos.regional import OPTIONS as REGIONAL_OPTIONS
+from chaos.remote import RemoteCluster
 from chaos.runner import own_cluster, run_script
-from chaos.scripts import CAMPAIGNS, EXAMPLES, LAB_NEEDS, SCRIPTS, FileScript
+from chaos.scripts import CAMPAIGNS, EXAMPLES, SCRIPTS, FileScript
 from chaos.support.checks import Failed, count
-from chaos.users import Refused, UsersCluster
+from chaos.users import TABLE, Refused, UsersCluster
 
 PHASE_S = 5.0
 NODES = 5
 # The exit statuses.
-PASSED, BROKEN, BAD_SCRIPT, APPLICATION_FAILED, CANNOT_RUN, INTERRUPTED = 0, 1, 2, 3, 4, 130
+PASSED, BROKEN, BAD_SCRIPT, APPLICATION_FAILED, CANNOT_RUN, INCOMPLETE, INTERRUPTED = 0, 1, 2, 3, 4, 5, 130
+EXISTING_FLAGS = ("pids", "remote", "password", "password-file", "tls", "cacert", "cert", "key", "i-own-this-machine")
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -39,7 +44,8 @@ def arguments():
         description="Inject faults into a cluster under client load, then check "
         "every reply. Without --nodes, each script starts a new cluster in network namespaces. The exit status is 0 if "
         "all passed, 1 if a guarantee or an expectation was broken, 2 for a mistake in a script or the arguments, 3 if "
-        "the application or its check failed, 4 if the test could not be run, and 130 after an interruption.",
+        "the application or its check failed, 4 if the test could not be run, 5 if a command of the "
+        "application, such as FLUSHALL, made checks impossible, and 130 after an interruption.",
     )
     parser.add_argument(
         "scripts",
@@ -89,7 +95,16 @@ def arguments():
     users = parser.add_argument_group("testing an existing cluster (see docs/operating/chaos-testing.md)")
     users.add_argument("--nodes", metavar="HOST:PORT,...", help="standalone-mode client addresses of all nodes")
     users.add_argument("--pids", metavar="PID,...", help="process ids of the nodes, in the order of --nodes")
-    users.add_argument("--password", default="", help="client password (requirepass)")
+    users.add_argument(
+        "--remote", metavar="PREFIX", help="command prefix that reaches each node's host, such as 'ssh root@{host}'"
+    )
+    users.add_argument("--yes", action="store_true", help="with --remote, begin without asking")
+    users.add_argument("--password", default="", help="client password (default: the variable REDISCLI_AUTH)")
+    users.add_argument("--password-file", metavar="FILE", help="file with the client password")
+    users.add_argument("--tls", action="store_true", help="connect with TLS; each of the next three flags implies it")
+    users.add_argument("--cacert", metavar="FILE", help="authorities to trust (default: those of the system)")
+    users.add_argument("--cert", metavar="FILE", help="client certificate")
+    users.add_argument("--key", metavar="FILE", help="key of the client certificate")
     users.add_argument(
         "--i-own-this-machine", action="store_true", help="allow nftables rules on this machine's loopback device"
     )
@@ -114,15 +129,29 @@ def arguments():
         parser.error(f"--phase must be at least 2.5 s so that nodes can detect a fault, not {given.phase}")
     if any("=" not in option for option in given.option):
         parser.error("--option takes KEY=VALUE")
-    if not given.nodes and (given.pids or given.password or given.i_own_this_machine):
-        parser.error("--pids, --password and --i-own-this-machine require --nodes")
+    if not given.nodes and any(getattr(given, name.replace("-", "_")) for name in EXISTING_FLAGS):
+        parser.error(f"the flags --{', --'.join(EXISTING_FLAGS)} require --nodes")
+    if given.remote and given.pids:
+        parser.error("--remote finds the processes itself, so it cannot be combined with --pids")
     if given.nodes and (given.option or given.copies or not given.scripts):
         parser.error("--nodes requires at least one SCRIPT and cannot be combined with --option or --copies")
-    if given.nodes and given.slow_machine:
-        parser.error("--slow-machine cannot be combined with --nodes")
     if given.pids and not all(pid.isdigit() for pid in given.pids.split(",")):
         parser.error("--pids takes numbers, separated by commas")
     return given
+
+
+def hide_arguments(*values):
+    """Overwrite these values in the command line that other processes see.
+
+    That hides a password, and keeps a step such as `run pkill -f worker.js` from finding this program by its --run."""
+    with contextlib.suppress(OSError), open("/proc/self/stat", "rb") as stat, open(
+        "/proc/self/mem", "r+b", 0
+    ) as memory:
+        begin, end = map(int, stat.read().rpartition(b")")[2].split()[45:47])
+        words = os.pread(memory.fileno(), end - begin, begin)
+        for value in map(os.fsencode, filter(None, values)):
+            words = re.sub(rb"(?<=[\0=])" + re.escape(value) + rb"\0", b"." * len(value) + b"\0", words)
+        os.pwrite(memory.fileno(), words, begin)
 
 
 def objection_to(binary, options):
@@ -260,8 +289,9 @@ def print_report(given, run):
         folder = given.report
     else:
         folder = new_folder(given.report or REPORTS, run.script.name)
-    given.saved += save(run, folder)
-    print("\n".join(run.lines()) + "\n", flush=True)
+    with postponing_signals():
+        given.saved += save(run, folder)
+    print("\n" + "\n".join(run.lines()) + "\n", flush=True)
     print_application(run)
 
 
@@ -277,58 +307,121 @@ def application_words(given):
 
 
 def has_application_failed(run):
-    return any(result["status"] != 0 for result in run.application)
+    return any(result["status"] for result in run.application)
 
 
 def print_application(run):
     for result in run.application:
-        verdict = "passed" if result["status"] == 0 else f"FAILED with status {result['status']}"
-        print(f"--{result['role']} {shlex.quote(result['command'])} {verdict}")
+        failure = f"FAILED: it {result['problem']}" if result["problem"] else f"FAILED with status {result['status']}"
+        verdict = {0: "passed", None: "was stopped"}.get(result["status"], failure)
+        source = "the step run" if result["role"] == "step" else f"--{result['role']}"
+        print(printable(f"{source} {shlex.quote(result['command'])} {verdict}"))
         for line in result["output_tail"].splitlines():
             print(f"    {printable(line.expandtabs())}")
 
 
-def run_on_existing(given, name, seed):
-    """Run one script against the cluster named by --nodes."""
-    script = load(given, name, seed)
-    if beyond := script.needs & LAB_NEEDS:
-        raise Refused(f"{name} must start its own cluster ({', '.join(sorted(beyond))}): run it without --nodes")
+def tls_of(given):
+    """Return the Tls that the flags or the variables of the subcommands ask for, or None."""
+    paths = [getattr(given, name) or os.environ.get(f"RINGFORT_{name.upper()}") for name in Tls._fields]
+    if not (given.tls or any(paths) or os.environ.get("RINGFORT_TLS", "") not in ("", "0", "no")):
+        return None
+    tls = Tls(*(os.path.abspath(path) if path else None for path in paths))
+    try:
+        context_of(tls)
+    except OSError as problem:
+        raise Refused(f"cannot load {', '.join(filter(None, tls))} for TLS: {problem}") from None
+    return tls
+
+
+def password_of(given):
+    path = given.password_file or os.environ.get("RINGFORT_PASSWORD_FILE")
+    if given.password or not path:
+        return given.password or os.environ.get("RINGFORT_PASSWORD") or os.environ.get("REDISCLI_AUTH", "")
+    try:
+        with open(path, encoding="utf-8") as file:
+            return file.readline().rstrip("\r\n")
+    except (OSError, ValueError) as problem:
+        raise Refused(f"cannot read the password: {problem}") from None
+
+
+def open_existing(given):
+    """Return the cluster that --nodes names."""
     addresses = given.nodes.split(",")
+    if given.remote:
+        return RemoteCluster(addresses, given.remote, password_of(given), tls_of(given))
     pids = [int(pid) for pid in given.pids.split(",")] if given.pids else []
-    cluster = UsersCluster(addresses, pids, given.password, given.i_own_this_machine)
-    cluster.refuse(script)
-    if script.nodes_min != len(addresses) and script.plan:
-        raise Refused(f"{name} is written for {script.nodes_min} nodes, not {len(addresses)}")
-    how = f"{len(addresses)} nodes (existing cluster)"
-    more = " --i-own-this-machine" if given.i_own_this_machine else ""
-    with cluster:
-        if "proxy" in script.needs:
-            cluster.lead_through_proxy()
-        run = run_script(
-            script, cluster, seed, given.phase, given.checker, how, "", application=application_of(given, cluster)
-        )
-        now = [str(node.pid) for node in cluster.nodes if node.pid]
-        run.again = (
-            f"{COMMAND} --seed {seed} --phase {given.phase:g} --nodes {given.nodes}"
-            + (f" --pids {','.join(now)}" if now else "")
-            + f"{more}{application_words(given)} {shlex.quote(name)}"
-        )
-        print_report(given, run)
-        given.pids = ",".join(now)  # A restarted node has a new pid, which the next script needs.
-        if run.failure is None:
-            cluster.remove_keys(run.audit.all_keys())
-        started = [f"{node.name} pid {node.pid}" for node in cluster.nodes if node.process]
-        if started:
-            print(f"restarted and left running: {', '.join(started)}")
+    return UsersCluster(addresses, pids, password_of(given), given.i_own_this_machine, tls_of(given))
+
+
+def confirm(given, cluster, scripts):
+    """Name the cluster and what will be done to it. Raise Refused unless the user agrees."""
+    lines = [f"The cluster '{cluster.name}' (id {cluster.id}) has these nodes:"]
+    for node in cluster.nodes:
+        lines.append(f"  n{node.index + 1} is {node.name} at {node.host}:{node.port}, reached with {node.shell.name}")
+    lines += [
+        f"Its clients will suffer the faults of {', '.join(script.name for script in scripts)}.",
+        f"The test uses keys that begin with chaos: in database {OWN_DATABASE}, and the nftables table inet {TABLE}.",
+    ]
+    print(printable("\n".join(lines)), flush=True)
+    if not given.yes:
+        print("Begin? [y/N] ", end="", flush=True)
+        if (sys.stdin.readline() if sys.stdin else "").strip().lower() not in ("y", "yes"):
+            raise Refused("nothing was done; answer yes, or pass --yes")
+
+
+def existing_words(given, cluster):
+    """Return the arguments that select the existing cluster, for the replay command. They omit a password."""
+    values = {name: getattr(given, name.replace("-", "_")) for name in ("nodes", *EXISTING_FLAGS) if name != "password"}
+    values["pids"] = given.pids and ",".join(str(node.pid) for node in cluster.nodes)  # A restarted node has a new one.
+    return "".join(
+        f" --{name}" + ("" if value is True else f" {shlex.quote(value)}") for name, value in values.items() if value
+    )
+
+
+def run_under_load(given, script, cluster, seed, how, again):
+    print(printable(f"Running {script.name} on {how}. Ctrl-C ends the run, and writes its report."), flush=True)
+    run = run_script(
+        script,
+        cluster,
+        seed,
+        given.phase,
+        given.checker,
+        how,
+        again,
+        calm_s=given.phase if given.slow_machine else None,
+        collections=not cluster.is_users,
+        application=application_of(given, cluster),
+        shows_progress=True,
+    )
+    run.is_interrupted = was_interrupted()  # Another error can have taken the place of the KeyboardInterrupt.
     return run
 
 
-def run_one(given, name, seed):
-    if given.nodes:
-        return run_on_existing(given, name, seed)
+def run_on_existing(given, name, script, seed, cluster):
+    """Run one script against the cluster named by --nodes."""
+    with cluster:
+        if "proxy" in script.needs:
+            cluster.lead_through_proxy()
+        run = run_under_load(given, script, cluster, seed, f"{len(cluster.nodes)} nodes (existing cluster)", "")
+        run.again = (
+            f"{COMMAND} --seed {seed} --phase {given.phase:g}{existing_words(given, cluster)}{application_words(given)}"
+            + " --slow-machine" * given.slow_machine
+            + f" {shlex.quote(name)}"
+        )
+        print_report(given, run)
+        if started := [f"{node.name} pid {node.pid}" for node in cluster.nodes if node.is_restarted]:
+            print(f"restarted and left running: {', '.join(started)}", flush=True)
+    if run.failure is None:
+        cluster.remove_keys(run.audit.all_keys())
+    return run
+
+
+def run_one(given, name, seed, existing):
     script = load(given, name, seed)
     script.needs |= {"copies"} if given.copies else set()
     script.needs |= {"application"} if given.run or given.check else set()
+    if existing:
+        return run_on_existing(given, name, script, seed, existing)
     options = implied_options(given, script) | dict(option.split("=", 1) for option in given.option)
     if script.plan:
         options = {**script.plan.options, **options}
@@ -346,18 +439,7 @@ def run_one(given, name, seed):
     with own_cluster(
         given.ringfort, size, script.needs, options, given.checker, script.spares, script.regions, script.plan
     ) as cluster:
-        run = run_script(
-            script,
-            cluster,
-            seed,
-            given.phase,
-            given.checker,
-            how,
-            again,
-            calm_s=given.phase if given.slow_machine else None,
-            collections=True,
-            application=application_of(given, cluster),
-        )
+        run = run_under_load(given, script, cluster, seed, how, again)
         print_report(given, run)
         return run
 
@@ -389,34 +471,72 @@ def main():
             print_steps(script)
         return PASSED
     check_program(given.checker)
+    check_writable(given.report or REPORTS)
     if not given.nodes:
         enter_user_namespace()
     if given.scripts and not given.nodes and any("freeze" in script.needs for script in scripts) and not can_freeze():
         raise CannotBuild("`freeze` creates a cgroup, which needs root; `pause` does not")
-    check_writable(given.report or REPORTS)
+    hide_arguments(given.run, given.check, given.password)
+    if not given.nodes:
+        return run_all(given, None)
+    with contextlib.closing(open_existing(given)) as cluster:
+        for script in scripts:
+            cluster.refuse(script)
+        if given.remote:
+            confirm(given, cluster, scripts)
+        return run_all(given, cluster)
+
+
+def run_all(given, existing):
+    """Run the scripts, and return the exit status."""
     given.saved = []  # The lines that name the files of the reports.
-    failed, done = [], 0
-    for number, name in enumerate(chosen(given, selected(given))):
-        run = run_one(given, name, given.seed + number)
-        if was_interrupted():  # Another error can have taken the place of the KeyboardInterrupt.
-            raise KeyboardInterrupt
-        done += 1
-        count("chaos_operations", len(run.load.rows()))
-        if not run.is_passed() or has_application_failed(run):
-            failed.append(run)
-    for run in failed:
-        print(f"FAILED: {run.script.name}; replay: {run.again}")
-    print(f"{done} scripts, {len(failed)} failed, seed {given.seed}")
-    print("\n".join(given.saved))
-    if not done or any(not run.is_passed() for run in failed):
+    failed, statuses = [], []
+    try:
+        for number, name in enumerate(chosen(given, selected(given))):
+            run = run_one(given, name, given.seed + number, existing)
+            if was_interrupted():
+                raise KeyboardInterrupt
+            count("chaos_operations", len(run.load.rows()))
+            statuses.append(status_of(run))
+            if statuses[-1] in (BROKEN, APPLICATION_FAILED):
+                failed.append(f"FAILED: {run.script.name}; replay: {run.again}")
+        incomplete = f", {statuses.count(INCOMPLETE)} incomplete" * (INCOMPLETE in statuses)
+        print(*failed, f"{len(statuses)} scripts, {len(failed)} failed{incomplete}, seed {given.seed}", sep="\n")
+    finally:
+        for line in given.saved:
+            print(line, flush=True)
+    return min(set(statuses) - {PASSED}, default=PASSED if statuses else BROKEN)
+
+
+def status_of(run):
+    if not run.is_passed():
         return BROKEN
-    return APPLICATION_FAILED if failed else PASSED
+    if has_application_failed(run):
+        return APPLICATION_FAILED
+    return INCOMPLETE if verdict_of(run)[0] == "incomplete" else PASSED
+
+
+@contextlib.contextmanager
+def postponing_signals():
+    """Let the body finish. A signal that arrives meanwhile shows in was_interrupted()."""
+    numbers = [number for number in STOP_SIGNALS if signal.getsignal(number) is interrupt]
+    for number in numbers:
+        signal.signal(number, note_interruption)
+    try:
+        yield
+    finally:
+        for number in [] if was_interrupted() else numbers:
+            signal.signal(number, interrupt)
+
+
+def note_interruption(*_):
+    for number in STOP_SIGNALS:
+        signal.signal(number, disregard)
 
 
 def interrupt(*_):
     """Unwind the program. Further signals must not interrupt the removal of its processes and rules."""
-    for number in STOP_SIGNALS:
-        signal.signal(number, disregard)
+    note_interruption()
     raise KeyboardInterrupt
 
 

@@ -1,9 +1,11 @@
-"""Runs the user's application (--run) during a script, and its check (--check) after the cluster has healed.
+"""Runs the user's application (--run) and the `run` steps during a script, and its check (--check) after the audit.
 
-Both are shell commands. They inherit the network namespace of the tool's own clients, and so suffer the same faults.
+All are shell commands. They reach the nodes through the gateway, and so suffer the faults of `clients`. The application
+and the steps write to one log.
 """
 
 import contextlib
+import itertools
 import os
 import signal
 import subprocess
@@ -17,27 +19,35 @@ from chaos.support.checks import Failed
 from chaos.support.processes import END_WITH_PARENT, read_text
 from chaos.support.waiting import wait_until
 
+KEEPER = [sys.executable, "-IB", keeper.__file__]
+TLS_VARIABLES = ("RINGFORT_TLS", "RINGFORT_CACERT", "RINGFORT_CERT", "RINGFORT_KEY")
 GRACE_S = 30  # The default time for the application to end by itself after the script.
 STOP_S = 10  # From SIGTERM to SIGKILL.
 CHECK_S = 600
-OUTPUT_S = 120  # The time limit of `wait for`.
+OUTPUT_S = 120  # The time limit of `wait for` and `run`.
 TAIL_LINES = 40
 TAIL_BYTES = 8000
+REPORT_LINES = 2000  # The report has this many lines of output, of which each phase gets an equal share.
+LINE_BYTES = 200  # The bytes that it reads for each of those lines.
+# The exit statuses of a shell whose program a `run` step has ended, and the time for that end to be noticed.
+KILLED = {128 + number for number in (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
+KILLED_WITHIN_NS = 2_000_000_000
 
 
-def environment_of(cluster):
+def environment_of(cluster, gateway):
     """Return the variables that tell a command where the current members are."""
     members = cluster.members()
     password = cluster.password
+    addresses = gateway.addresses if gateway else {node.index: (node.host, node.port) for node in cluster.nodes}
     # redis-cli would send an empty user name as it is.
     login = f"default:{urllib.parse.quote(password, safe='')}@" if password else ""
-    urls = {node.index: f"redis://{login}{node.host}:{node.port}" for node in cluster.nodes}
+    urls = {index: f"redis://{login}{host}:{port}" for index, (host, port) in addresses.items()}
     variables = {
         "REDIS_URL": urls[members[0].index],
         "REDIS_URLS": ",".join(urls[node.index] for node in members),
-        "REDIS_HOST": members[0].host,
-        "REDIS_PORT": str(members[0].port),
-        "CHAOS_NODES": ",".join(f"{node.host}:{node.port}" for node in members),
+        "REDIS_HOST": addresses[members[0].index][0],
+        "REDIS_PORT": str(addresses[members[0].index][1]),
+        "CHAOS_NODES": ",".join("%s:%d" % addresses[node.index] for node in members),
         **{f"REDIS_URL_N{index + 1}": url for index, url in urls.items()},
     }
     if password:
@@ -48,18 +58,30 @@ def environment_of(cluster):
     return variables
 
 
+def last_lines(path, begin, end, lines_max, bytes_max):
+    """Return the last lines between two offsets of a file, and whether they are all."""
+    with open(path, "rb") as file:
+        file.seek(first := max(begin, end - bytes_max))
+        lines = file.read(end - first).decode(errors="replace").splitlines()
+    return lines[-lines_max:], first == begin and len(lines) <= lines_max
+
+
 class Command:
     """A running shell command, with all the processes that it starts."""
 
-    def __init__(self, role, text, cluster):
+    def __init__(self, role, text, application):
         self.role, self.text = role, text
-        self.log = os.path.join(cluster.directory, f"{role}.log")
-        self.result_path = os.path.join(cluster.directory, f"{role}.result")
+        cluster, gateway = application.cluster, application.gateway
+        self.log = os.path.join(cluster.directory, "check.log") if role == "check" else application.log
+        self.result_path = os.path.join(cluster.directory, f"{next(application.numbers)}.result")
         self.note = ""
-        with open(self.log, "wb") as log:
+        # The gateway speaks no TLS to the commands.
+        inherited = {name: value for name, value in os.environ.items() if name not in TLS_VARIABLES}
+        with open(self.log, "ab") as log:
+            self.offset = log.tell()
             self.keeper = subprocess.Popen(
-                [*END_WITH_PARENT, sys.executable, "-IB", keeper.__file__, self.result_path, text],
-                env={**os.environ, **environment_of(cluster)},
+                [*(gateway.prefix() if gateway else []), *END_WITH_PARENT, *KEEPER, self.result_path],
+                env={**inherited, **environment_of(cluster, gateway), keeper.VARIABLE: text},
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=log,
@@ -100,12 +122,18 @@ class Command:
             return 128 + signal.SIGKILL, time.monotonic_ns()
         return tuple(map(int, read_text(self.result_path).split()))
 
-    def result(self, status):
-        with open(self.log, "rb") as file:
-            file.seek(max(0, os.path.getsize(self.log) - TAIL_BYTES))
-            lines = file.read().decode(errors="replace").splitlines()[-TAIL_LINES:]
+    def result(self, status, problem=None):
+        """`problem` says how the command has failed, in words that follow its subject, if its status does not."""
+        lines, _ = last_lines(self.log, self.offset, os.path.getsize(self.log), TAIL_LINES, TAIL_BYTES)
         lines += [self.note] if self.note else []
-        return {"role": self.role, "command": self.text, "status": status, "output_tail": "\n".join(lines)}
+        return {
+            "role": self.role,
+            "command": self.text,
+            "status": status,
+            "problem": problem,
+            "note": self.note,
+            "output_tail": "\n".join(lines),
+        }
 
 
 class Application:
@@ -115,24 +143,64 @@ class Application:
         self.cluster = cluster
         self.run_text, self.check_text = run_text, check_text
         self.grace_s = grace_s
-        self.command = None  # The one that is running.
+        self.gateway = None  # Without one, the commands connect directly.
+        self.log = os.path.join(cluster.directory, "run.log")
+        self.numbers = itertools.count()
+        self.command = None  # That of --run or --check, while it is running.
+        self.steps = []  # The commands of `run` steps that still have processes.
+        self.step_times = []  # When each `run` step began and ended, in monotonic ns.
         self.missed = None  # The word of a `wait for` that the application has not printed.
-        self.results = []  # A dictionary for each command that has ended; see Command.result.
-
-    def is_present(self):
-        return bool(self.run_text or self.check_text)
+        # A dictionary for --run and --check once they have ended, and for each step that has failed; see Command.result.
+        self.results = []
 
     def __enter__(self):
         if self.run_text:
-            self.command = Command("run", self.run_text, self.cluster)
+            self.command = Command("run", self.run_text, self)
         return self
 
     def __exit__(self, *_):
+        """A command that is still running has not failed, but the report needs its output."""
+        self.stop_steps(seconds=2)
         if self.command is not None:
             self.command.stop(seconds=2)
+            self.command.note = "(It was stopped, because the run has ended early.)"
+            self.results.append(self.command.result(None))
+
+    def stop_steps(self, seconds=STOP_S):
+        while self.steps:
+            self.steps[-1].stop(seconds)
+            self.steps.pop()
 
     def output_size(self):
-        return os.path.getsize(self.command.log) if self.command else 0
+        return os.path.getsize(self.log) if os.path.exists(self.log) else 0
+
+    def output_between(self, offsets):
+        """Yield the last lines of output from each of `offsets` to the next one, and whether they are all."""
+        spans = list(itertools.pairwise([*offsets, self.output_size()]))
+        share = max(1, REPORT_LINES // max(1, sum(begin < end for begin, end in spans)))
+        for begin, end in spans:
+            yield last_lines(self.log, begin, end, share, share * LINE_BYTES) if begin < end else ([], True)
+
+    def run_step(self, text, sleep):
+        """Run the command of a `run` step, and return its exit status. Call sleep(seconds) until its shell has ended.
+
+        What it has started in the background keeps running, as a part of the application."""
+        began, deadline = time.monotonic_ns(), time.monotonic() + OUTPUT_S
+        self.steps = [step for step in self.steps if not step.is_gone()]
+        self.steps.append(command := Command("step", text, self))
+        command.keeper.stdin.close()
+        while not command.has_ended() and time.monotonic() < deadline:
+            sleep(0.02)
+        problem = None
+        if not command.has_ended():
+            command.stop()
+            problem = f"did not end within {OUTPUT_S} s"
+            command.note = "(To start a program that keeps running, end the line with &.)"
+        self.step_times.append((began, time.monotonic_ns()))
+        status = command.outcome()[0] or int(problem is not None)
+        if status != 0:
+            self.results.append(command.result(status, problem))
+        return status
 
     def wait_for(self, word, offset, sleep):
         """Call sleep(seconds) until the application's output has `word` after the byte `offset`.
@@ -140,8 +208,8 @@ class Application:
         If the application ends first, or OUTPUT_S pass, it has failed, and later calls return at once."""
         deadline = time.monotonic() + OUTPUT_S
         while self.missed is None:
-            is_over = self.command.is_gone() or time.monotonic() > deadline
-            with open(self.command.log, "rb") as file:
+            is_over = all(one.is_gone() for one in (self.command, *self.steps)) or time.monotonic() > deadline
+            with open(self.log, "rb") as file:
                 file.seek(offset)
                 if word.encode() in file.read():
                     return
@@ -155,13 +223,19 @@ class Application:
         `first_fault` is the monotonic time in ns at which the script's first fault began."""
         command = self.command
         if command is None:
+            self.stop_steps()
             return
         has_ended = command.wait(self.grace_s)
         has_daemon = has_ended and bool(keeper.descendants(command.keeper.pid))
         has_obeyed = command.stop()
+        self.stop_steps()
         status, ended = command.outcome()
+        problem = None
         if ended < first_fault and not has_daemon:
             command.note = "(It ended before the first fault. To test it, keep it running or repeat it in a loop.)"
+        if status in KILLED and any(begin < ended < end + KILLED_WITHIN_NS for begin, end in self.step_times):
+            command.note = f"(A `run` step has ended it with {signal.Signals(status - 128).name}.)"
+            status = 0
         if not has_ended:
             signals = "SIGTERM" if has_obeyed else f"SIGTERM, and {STOP_S} s later SIGKILL"
             command.note = f"(It still ran {self.grace_s:g} s after the script, and got {signals}. See --grace.)"
@@ -169,14 +243,17 @@ class Application:
                 status = 0
         if self.missed is not None:
             command.note = f"(The script waited in vain for it to print '{self.missed}'. Is its output buffered?)"
-            status = status or 1
-        self.results.append(command.result(status))
+            problem = None if status else f"did not print '{self.missed}'"
+        elif self.gateway and not self.gateway.collect().has_connected():
+            command.note = "(It has sent no request to the cluster. It must take the address from REDIS_URL.)"
+            problem = None if status else "never connected to the cluster"
+        self.results.append(command.result(status or int(problem is not None), problem))
         self.command = None
 
     def check(self):
         if not self.check_text:
             return
-        self.command = command = Command("check", self.check_text, self.cluster)
+        self.command = command = Command("check", self.check_text, self)
         has_ended = command.wait(CHECK_S)
         command.stop()
         status, _ = command.outcome()

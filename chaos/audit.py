@@ -25,7 +25,7 @@ from chaos.consistency import TIMESTAMP_SLACK_NS, check_weak_registers, simplest
 from chaos.copy_checks import CopyAudit
 from chaos.counters import read_info
 from chaos.errors import check_errors
-from chaos.finding import Finding
+from chaos.finding import DATA, REPLICAS, SERVICE, Finding
 from chaos.records import Members, history_text
 from chaos.support.checks import Failed, shown
 from chaos.support.resp import Error, fields
@@ -389,8 +389,8 @@ class Audit:
         self.converged_s = 0.0
         self.pages = {}  # The pages of each node before the collections were deleted.
 
-    def finding(self, message):
-        self.findings.append(Finding(message))
+    def finding(self, message, subject=DATA):
+        self.findings.append(Finding(message, subject))
         return self.findings[-1]
 
     def run(self):
@@ -400,7 +400,9 @@ class Audit:
         check_phases(
             chaos,
             load.rows(),
-            self.finding("nodes with a quorum served reads and writes; nodes without one acknowledged nothing"),
+            self.finding(
+                "nodes with a quorum served reads and writes; nodes without one acknowledged nothing", SERVICE
+            ),
         )
         copies, need_most, _ = chaos.cluster_quorum()
         # Excuse: A chaos test does not judge errors with `--slow-machine`, with backups and followers, at the level
@@ -411,10 +413,10 @@ class Audit:
                 chaos.phases,
                 chaos.failure_domains(copies),
                 [session for session in load.sessions if session not in regional],
-                self.finding("while only one node or zone failed, the other nodes gave no error"),
+                self.finding("while only one node or zone failed, the other nodes gave no error", SERVICE),
             )
         self.check_data(nodes, chaos.cluster.directory)
-        self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))
+        self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)", SERVICE))
         if chaos.copies:
             CopyAudit(chaos.copies, self.finding).run()
 
@@ -435,11 +437,11 @@ class Audit:
         load, terms = self.load, self.terms
         began = time.monotonic_ns()
         if self.allows_stale:
-            check_hints(nodes, self.finding("every hint was delivered"))
+            check_hints(nodes, self.finding("every hint was delivered", REPLICAS))
         converge(
             nodes[0],
             self.certain_keys(),
-            self.finding("replicas converged without reads on keys with no uncertain write (RF.EXPLAIN)"),
+            self.finding("replicas converged without reads on keys with no uncertain write (RF.EXPLAIN)", REPLICAS),
         )
         self.converged = time.monotonic_ns()
         self.converged_s = (self.converged - began) / 1e9
@@ -467,7 +469,11 @@ class Audit:
             self.check_collections(load.collections, nodes)
         if load.regional:
             self.check_regional(load.regional, nodes)
-        converge(nodes[-1], self.all_keys(), self.finding("replicas hold the same versions of every key (RF.EXPLAIN)"))
+        converge(
+            nodes[-1],
+            self.all_keys(),
+            self.finding("replicas hold the same versions of every key (RF.EXPLAIN)", REPLICAS),
+        )
         if self.allows_stale:
             check_weak_registers(
                 load.registers.histories,
@@ -478,12 +484,25 @@ class Audit:
                 terms.may_lose,
             )
         else:
-            check_linearizable(
-                load.registers.histories,
-                self.checker,
-                os.path.join(directory, "history"),
-                self.finding("SET, GET and DEL are linearizable (check_history)"),
-            )
+            self.check_history(directory)
+
+    def check_history(self, directory):
+        check_linearizable(
+            self.load.registers.histories,
+            self.checker,
+            os.path.join(directory, "history"),
+            self.finding("SET, GET and DEL are linearizable (check_history)"),
+        )
+
+    def run_interrupted(self):
+        """Make only the checks that need no cluster, unless the others have begun. Omit those that had nothing to check."""
+        if self.converged is None:
+            self.findings.clear()
+            self.allows_stale = self.chaos.consistency.allows_stale()
+            self.check_replies()
+            if not self.allows_stale:
+                self.check_history(self.chaos.cluster.directory)
+        self.findings[:] = [finding for finding in self.findings if finding.looked]
 
     def check_transactions(self, records, nodes):
         for node in nodes:
@@ -510,7 +529,7 @@ class Audit:
 
     def check_regional(self, records, nodes):
         check_regional_phases(
-            self.chaos, records.rows(), self.finding("regions with a majority served regional requests")
+            self.chaos, records.rows(), self.finding("regions with a majority served regional requests", SERVICE)
         )
         values = converge_regional(records, nodes, self.finding("convergent collections are equal on every node"))
         records.check(
@@ -543,7 +562,8 @@ class Audit:
 
     def stale_reads(self):
         """Return the problems that the configured consistency allows."""
-        return [problem for finding in self.findings for problem in finding.allowed]
+        return [problem for finding in self.findings if not finding.spoiled_by for problem in finding.allowed]
 
     def is_passed(self):
-        return bool(self.findings) and all(finding.is_passed() for finding in self.findings)
+        """Return whether no check has failed, apart from those that do not count."""
+        return bool(self.findings) and not any(finding.is_broken() for finding in self.findings)

@@ -41,6 +41,7 @@ class Phase:
         self.refuses = ()  # Indexes of nodes that must not acknowledge any request.
         self.regional = ()  # Indexes of nodes that must complete regional reads and writes.
         self.faults = Faults()
+        self.output_offset = 0  # The size of the application's output when the phase began.
         self.trusted = None  # The index of the node that the restart check has allowed to stop in this phase.
         self.is_calm = False
         self.waited_until = None  # When the wait for progress ended. The phase itself lasts until the next one begins.
@@ -83,7 +84,7 @@ class Chaos:
         self.cuts = {}
         self.paused, self.frozen, self.dead, self.skewed = set(), set(), set(), set()
         self.paused_tools = set()
-        self.slowed = False
+        self.slowed = set()  # The proxies that have faults.
         self.bad_disks, self.flipped = set(), set()
         self.has_failed_burst = False
         self.damaged = {}  # Node index -> its latest DamagedFile, until the next settle().
@@ -93,6 +94,8 @@ class Chaos:
         self.bursts = []  # The running `ringfort bench` processes.
         self.expectations = []  # Those that a script file has stated (player.py).
         self.application = None  # The commands of --run and --check (application.py).
+        self.gateway = None  # The proxy of the clients (gateway.py).
+        self.progress = None  # Prints the phases as they happen (progress.py).
         self.has_application = False  # The cluster also holds the keys of the user's application.
         PROVOKED_REFUSALS.clear()
         self.healed_s = 0.0  # Longest time that the cluster took to become healthy.
@@ -162,9 +165,15 @@ class Chaos:
     # --- phases
 
     @contextlib.contextmanager
-    def phase(self, description, serves=(), refuses=(), seconds=None, regional=()):
-        """Run a phase. The `with` body injects the faults, and leaving it waits out the phase."""
+    def phase(self, description, serves=(), refuses=(), seconds=None, regional=(), steps=()):
+        """Run a phase. The `with` body injects the faults, and leaving it waits out the phase.
+
+        `steps` are the `wait` and `expect` steps of a script file that belong to it."""
+        if self.progress:
+            self.progress.on_phase(description, steps)
         phase = Phase(description, time.monotonic_ns())
+        if self.application and self.phases:
+            phase.output_offset = self.application.output_size()
         if self.phases:
             self.phases[-1].end = phase.begin
             # Excuse: In a chaos test, a fault still explains errors in the calm phase that follows its `heal`.
@@ -191,11 +200,13 @@ class Chaos:
         deadline = time.monotonic() + seconds
         while (left := deadline - time.monotonic()) > 0:
             time.sleep(min(left, 0.1))
+            if self.progress:
+                self.progress.on_wait()
             for index in self.everyone:
                 if index not in self.leaving and index not in self.replaced:
                     self.nodes[index].check_alive()
 
-    def calm(self, description="no faults", seconds=None):
+    def calm(self, description="no faults", seconds=None, steps=()):
         """Remove all faults, wait for a healthy cluster, then run a phase in which all nodes must
         serve."""
         if len(self.phases) > 0:
@@ -213,6 +224,7 @@ class Chaos:
             serves=self.everyone,
             seconds=self.calm_s if seconds is None else seconds,
             regional=self.everyone,
+            steps=steps,
         ) as phase:
             phase.is_calm = True  # It keeps the faults, because a node may not yet have noticed their end.
 
@@ -253,8 +265,8 @@ class Chaos:
 
     def pause(self, index):
         self.hit(index)
+        self.paused.add(index)  # After Ctrl-C, heal() must know of a fault that may have begun.
         self.nodes[index].pause()
-        self.paused.add(index)
         self.say(f"SIGSTOP to {self.name(index)}")
 
     def resume(self, index):
@@ -584,12 +596,19 @@ class Chaos:
         if index not in self.dead | self.paused | self.frozen:
             wait_until(self.nodes[index].obeys_clock, f"{self.name(index)} has loaded the clock skew library", WHOLE_S)
 
+    def proxy_of(self, a, b):
+        return self.gateway.proxy if CLIENTS in (a, b) else self.cluster.proxy
+
+    def hit_link(self, a, b):
+        """Record a fault of a link, and return its proxy. That of the clients of a node concerns only that node."""
+        self.hit(*([min(a, b)] if CLIENTS in (a, b) else []))
+        return self.proxy_of(a, b)
+
     def slow(self, a, b, description, **settings):
-        """Change the proxy's settings for the link between two nodes."""
-        proxy = self.cluster.proxy
+        """Change the proxy's settings for the link between two nodes, or between a node and the clients."""
+        proxy = self.hit_link(a, b)
+        self.slowed.add(proxy)
         proxy.add_fault(proxy.name(a, b), settings)
-        self.hit()
-        self.slowed = True
         self.say(f"link {proxy.name(a, b)}: {description}")
 
     def half_close(self, a, b, side):
@@ -600,10 +619,13 @@ class Chaos:
         self.say(f"link {proxy.name(a, b)}: the direction to the {side} is closed, the other stays open")
 
     def reset_link(self, a, b):
-        proxy = self.cluster.proxy
-        self.hit()
+        proxy = self.hit_link(a, b)
         proxy.tell(reset=proxy.name(a, b))
         self.say(f"link {proxy.name(a, b)}: reset")
+
+    def run_command(self, text):
+        status = self.application.run_step(text, self.stay)
+        self.say(f"{text} has ended with status {status}")
 
     def flush(self, database):
         """Send FLUSHDB to a random member, and return whether it was acknowledged."""
@@ -652,8 +674,9 @@ class Chaos:
             self.cluster.apply_cuts({})
             self.say("all cuts are healed")
         if self.slowed:
-            self.cluster.proxy.restore()
-            self.slowed = False
+            for proxy in self.slowed:
+                proxy.restore()
+            self.slowed = set()
             self.say("all links are restored")
         for index in sorted(self.bad_disks):
             self.nodes[index].disk.restore()

@@ -10,8 +10,10 @@ Requests are never retried, because a retry would hide the outcome of the first 
 
 import bisect
 import collections
+import functools
 import json
 import re
+import ssl
 import time
 
 from chaos.support.checks import Failed
@@ -27,6 +29,8 @@ REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT", "UNBLOCKED")
 PROVOKED_REFUSALS = set()
 FULL = "too many siblings"
 TEXT_MAX = 160  # Characters that an Operation keeps of its command and of its reply.
+# Beside an application, the tool's keys are in this database. Test suites prefer the lowest and the highest numbers.
+OWN_DATABASE = 13
 PADDING = re.compile(r"(.)\1{40,}")
 
 # One request as the report shows it. The times are monotonic nanoseconds, `node` is a name, and the rest is text.
@@ -52,10 +56,25 @@ def operation_of(invoked, answered, node, outcome, commands, reply):
     return Operation(invoked, answered, node.name, outcome, text_of("; ".join(map(text_of, commands[:8]))), shown)
 
 
+# The paths of the authorities to trust, of the client's certificate and of its key. Each may be None.
+Tls = collections.namedtuple("Tls", "cacert cert key")
+
+
+@functools.cache
+def context_of(tls):
+    """Return the ssl.SSLContext for a Tls. Raise OSError if a file is missing or invalid."""
+    context = ssl.create_default_context(cafile=tls.cacert)
+    if tls.cert:
+        context.load_cert_chain(tls.cert, tls.key)
+    return context
+
+
 class Link:
     """A Connection that is opened on first use, and again after close()."""
 
-    def __init__(self, host, port, password, timeout):
+    def __init__(self, host, port, password, timeout, database=0, tls=None):
+        self.database = database
+        self.tls = tls
         self.address = (host, port)
         self.password = password
         self.timeout = timeout
@@ -66,12 +85,11 @@ class Link:
         if self.connection is not None:
             return self.connection
         host, port = self.address
-        self.connection = Connection(port, self.timeout, host=host)
+        self.connection = Connection(port, self.timeout, self.tls and context_of(self.tls), host)
         try:
-            if self.password:
-                reply = self.connection.call("AUTH", self.password)
-                if reply != "OK":
-                    raise ConnectionError(f"AUTH answers {reply!r}")
+            for name, argument in ("AUTH", self.password), ("SELECT", self.database):
+                if argument and (reply := self.connection.call(name, argument)) != "OK":
+                    raise ConnectionError(f"{name} answers {reply!r}")
         except OSError:
             self.close()
             raise
@@ -123,9 +141,9 @@ def answered_between(rows, begin, end):
 class Session:
     """One client's connections, at most one per node. request() does not raise on network faults."""
 
-    def __init__(self, nodes, password, timeout):
+    def __init__(self, nodes, links):
         self.nodes = nodes
-        self.links = [Link(node.host, node.port, password, timeout) for node in nodes]
+        self.links = links
         self.rows = []  # (invoked ns, answered ns, node index, is a write, outcome)
         self.operations = []
         self.answered = 0  # Monotonic time in ns at which the last request ended.

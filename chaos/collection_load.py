@@ -9,7 +9,7 @@ import math
 import random
 import threading
 
-from chaos.client import OK, REFUSED, UNCERTAIN, UNREACHED, Session
+from chaos.client import OK, REFUSED, UNCERTAIN, UNREACHED
 from chaos.collection_checks import DELETED, ListTransaction, Queue, check_sets
 from chaos.finding import Finding
 from chaos.support.checks import Failed, shown
@@ -51,7 +51,7 @@ class CollectionClient(threading.Thread):
         super().__init__(daemon=True)
         self.load, self.records, self.number = load, records, number
         self.random = random.Random(f"{load.seed}-{number}")
-        self.session = Session(load.nodes, load.password, load.timeout)
+        self.session = load.new_session()
         self.elements = (f"{number}-{index}" for index in itertools.count())
         self.failure = None
 

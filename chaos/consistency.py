@@ -23,7 +23,7 @@ Access = collections.namedtuple("Access", "kind value result invoked answered st
 
 
 class Consistency(collections.namedtuple("Consistency", "level n r w is_sloppy scope")):
-    """The settings that apply to database 0, which the clients use."""
+    """The settings that apply to the database which the clients use."""
 
     def allows_stale(self):
         """The server accepts R + W <= N, a sloppy quorum and a regional scope only with the `quorum` level."""

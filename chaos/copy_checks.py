@@ -145,11 +145,11 @@ def check_equal_contents(what, contents, expected, finding):
 # --- the banks
 
 
-def check_banks(what, contents, accounts, finding):
+def check_banks(what, contents, accounts, finding, database=0):
     """The money of the tellers, and that in the `accounts` of transactions.py, must each add up to zero."""
 
     def value(key, default):
-        return contents.get((0, key.encode()), (None, None, default))[2]
+        return contents.get((database, key.encode()), (None, None, default))[2]
 
     hashes = [value(key, None) for key in BANK_HASHES if value(key, None)]
     total = (
@@ -163,11 +163,11 @@ def check_banks(what, contents, accounts, finding):
         finding.object(f"{what} has {len(hashes)} hashes of accounts, and the totals {total} and {other_total}")
 
 
-def check_recent(what, contents, transfers, began_ns, finding):
+def check_recent(what, contents, transfers, began_ns, finding, database=0):
     """A snapshot that began after `began_ns` must have the transfers that were acknowledged until then."""
     for key, least in {key: number for when, key, number in transfers if when < began_ns}.items():
         finding.looked += 1
-        stored = int(contents.get((0, key), (None, None, 0))[2])
+        stored = int(contents.get((database, key), (None, None, 0))[2])
         if stored < least:
             finding.object(f"{what} counts {stored} transfers in {key}, but {least} were acknowledged before it")
 
@@ -323,8 +323,8 @@ class CopyAudit:
                 )
                 increments.looked += summaries.get(when, False)
                 seen |= {(kind, expiry_ms > 0) for kind, expiry_ms, _ in contents.values()}
-            check_banks(what, contents, accounts, balanced)
-            check_recent(what, contents, self.records.transfers, began_ns, recent)
+            check_banks(what, contents, accounts, balanced, self.source.database)
+            check_recent(what, contents, self.records.transfers, began_ns, recent, self.source.database)
             began_ns = os.stat(self.files_of(when, "*.snapshot")[0]).st_mtime_ns
         complete.looked = len(seen)
         if not ({STRING, LIST, SET, HASH, SORTED_SET, STREAM} <= {kind for kind, _ in seen} and (STRING, True) in seen):

@@ -10,12 +10,12 @@ import random
 import threading
 import time
 
-from chaos.client import REFUSALS, Link
+from chaos.client import OWN_DATABASE, REFUSALS, Link
 from chaos.support.checks import Failed, shown
 from chaos.support.resp import Error
 
-KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED = 3, 4, 5, 6  # Databases. The other workloads use lower numbers.
-DATABASES = (0, KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED)
+KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED = 3, 4, 5, 6  # Databases. The other workloads use 0, 1 and OWN_DATABASE.
+DATABASES = (0, KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED, OWN_DATABASE)
 OPTIONS = {f"db.{database}.consistency": "quorum" for database in (QUORUM, QUORUM_FLUSHED)}
 WRITERS, TELLERS = 3, 2
 PACE_S = 0.01
@@ -110,7 +110,7 @@ class Teller(CopyClient):
         keys = (*BANK_HASHES, BANK_SCORES, BANK_CASH, ledger(self.number))
         source, target = (account(self.random.randrange(ACCOUNTS)) for _ in range(2))
         transfers = self.send(
-            0,
+            self.load.nodes[0].database,
             (
                 "EVAL",
                 TRANSFER,

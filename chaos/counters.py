@@ -5,6 +5,8 @@ when it restarts. What it counted between its last sample and a kill is lost.
 """
 
 import collections
+import math
+import re
 import threading
 import time
 
@@ -12,7 +14,7 @@ from chaos.support.resp import Error
 
 INTERVAL_S = 0.1
 TIMEOUT_S = 1.0
-SECTIONS = ("server", "ringfort", "repair", "hints")
+SECTIONS = ("server", "ringfort", "repair", "hints", "commandstats")
 # The name in the report, and the field of INFO.
 FIELDS = {
     "hints_stored": "hints_stored",
@@ -20,6 +22,7 @@ FIELDS = {
     "hints_delivered": "hints_delivered",
     "read_repairs": "read_repair_started",
     "anti_entropy_keys": "anti_entropy_keys_sent",
+    "flushalls": "cmdstat_flushall",
 }
 
 # `process` changes when the node restarts, and is None if the node did not answer.
@@ -77,9 +80,16 @@ class Counters:
         return self
 
     def __exit__(self, *_):
+        self.stop()
+
+    def stop(self):
         self.stopping.set()
         for thread in self.threads:
             thread.join()
+
+    def has_counted(self, name):
+        """Return whether this counter of any node has risen since the first sample."""
+        return any(counts_between(samples, 0, math.inf)[name] for samples in self.samples if samples)
 
     def watch(self, index):
         while not self.stopping.wait(INTERVAL_S):
@@ -97,5 +107,5 @@ class Counters:
             self.links[index] = None  # The node may return at another address.
             self.samples[index].append(Sample(time.monotonic_ns(), None, None))
             return
-        counts = {name: int(info.get(field, 0)) for name, field in FIELDS.items()}
+        counts = {name: int(re.search(r"\d+", info.get(field, "0"))[0]) for name, field in FIELDS.items()}
         self.samples[index].append(Sample(time.monotonic_ns(), info["process_id"], counts))

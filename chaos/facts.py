@@ -15,6 +15,8 @@ INTERVAL_NS_MIN = 100_000_000
 VIOLATIONS_MAX = 20  # Examples per check. The counts are complete.
 ALLOWED_MAX = 3
 SUMMARY_MAX = 200
+KEPT = "The cluster kept its guarantees."
+SUBJECTS = {"run": "The application", "check": "The application's check", "step": "The command of a `run` step"}
 
 
 def percentile_ms(ordered_ns, fraction):
@@ -49,18 +51,26 @@ def first_line(text):
 def verdict_of(run):
     """Return the result of a run as one word, and one sentence that explains it."""
     findings = run.audit.findings
-    failed = [finding for finding in findings if not finding.is_passed()]
+    failed = [finding for finding in findings if finding.is_broken()]
     if failed:
         first = failed[0].objections[0] if failed[0].objections else f"nothing was checked for “{failed[0].message}”"
         return "failed", f"{len(failed)} of {len(findings)} checks failed. The first violation: {first_line(first)}"
+    if run.is_interrupted:
+        return "interrupted", "The run was ended early, so only some checks were made. They found no violation."
     if run.failure is not None:
         return "failed", f"The run was aborted: {first_line(run.failure)}"
+    reasons = [finding.spoiled_by for finding in findings if finding.spoiled_by]
+    gap = (
+        f"{len(reasons)} of {len(findings)} checks could not be made, because {', and '.join(dict.fromkeys(reasons))}."
+    )
     for command in run.application:
-        if command["status"] != 0:
-            what = "The application" if command["role"] == "run" else "The application's check"
-            return "failed", f"{what} ended with status {command['status']}. The cluster kept its guarantees."
+        if command["status"]:
+            problem = command.get("problem") or f"ended with status {command['status']}"
+            return "failed", f"{SUBJECTS[command['role']]} {problem}. {gap if reasons else KEPT}"
     if not run.is_passed():
         return "failed", "The run was not checked."
+    if reasons:
+        return "incomplete", gap + " The others passed." * (len(reasons) < len(findings))
     stale = len(run.audit.stale_reads())
     allowed = {0: "", 1: " One stale read was allowed."}.get(stale, f" {stale:,} stale reads were allowed.")
     return "passed", f"All {len(findings)} checks passed.{allowed}"
@@ -99,14 +109,16 @@ class Facts:
         return {"message": str(problem), "operations": list(map(self.operation, problem.operations(self.journal)))}
 
     def check(self, finding):
+        objections, allowed = ([], []) if finding.spoiled_by else (finding.objections, finding.allowed)
         return {
             "name": finding.message,
-            "passed": finding.is_passed(),
-            "checked": finding.looked,
-            "violations_count": len(finding.objections),
-            "violations": list(map(self.problem, finding.objections[:VIOLATIONS_MAX])),
-            "allowed_count": len(finding.allowed),
-            "allowed": list(map(self.problem, finding.allowed[:ALLOWED_MAX])),
+            "passed": None if finding.spoiled_by else finding.is_passed(),
+            "not_checked_because": finding.spoiled_by,
+            "checked": 0 if finding.spoiled_by else finding.looked,
+            "violations_count": len(objections),
+            "violations": list(map(self.problem, objections[:VIOLATIONS_MAX])),
+            "allowed_count": len(allowed),
+            "allowed": list(map(self.problem, allowed[:ALLOWED_MAX])),
         }
 
     def node_in_phase(self, index, begin, end, counted_until):
@@ -124,7 +136,7 @@ class Facts:
     def phases(self):
         """Yield each phase. The last one also gets the repairs that the nodes made while the audit waited for them."""
         phases = self.run.chaos.phases
-        for phase, following in zip(phases, [*phases[1:], None]):
+        for phase, following, (lines, is_whole) in zip(phases, [*phases[1:], None], self.run.outputs):
             end = following.begin if following else self.end
             counted_until = end if following else self.run.audit.converged or self.run.ended
             nodes = {
@@ -142,7 +154,13 @@ class Facts:
                 "end_s": self.seconds(end),
                 "total": total,
                 "nodes": nodes,
+                "application": self.traffic(phase.begin, end if following else math.inf),
+                "output": lines,
+                "is_output_whole": is_whole,
             }
+
+    def traffic(self, begin, end):
+        return self.run.traffic and self.run.traffic.between(begin, end)
 
     def series(self):
         """Return the requests of each node in equal intervals, by the time of their replies."""
@@ -155,7 +173,9 @@ class Facts:
         for read in self.stale:
             if read.answered <= self.end:
                 nodes[read.node][(read.answered - self.began) // interval]["stale_reads"] += 1
-        return {"interval_s": interval / 1e9, "nodes": nodes}
+        begins = range(self.began, self.began + size * interval, interval)
+        application = self.run.traffic and [self.traffic(begin, begin + interval) for begin in begins]
+        return {"interval_s": interval / 1e9, "nodes": nodes, "application": application}
 
     def all(self):
         run, consistency = self.run, self.run.chaos.consistency
@@ -179,6 +199,7 @@ class Facts:
             "converged_s": round(run.audit.converged_s, 3),
             "checks": list(map(self.check, run.audit.findings)),
             "application": list(run.application),
+            "application_total": run.traffic and run.traffic.between() | {"examples": run.traffic.examples},
             "phases": list(self.phases()),
             "events": [{"time_s": self.seconds(when), "text": text} for when, text in run.chaos.events],
             "series": self.series(),

@@ -5,6 +5,8 @@ import textwrap
 SHOWN_MAX = 5  # Violations of one check in the terminal.
 ALLOWED_SHOWN_MAX = 1
 BAR_WIDTH = 24
+# The subjects of checks: what the tool's keys hold, whether its requests are served, and the state of the replicas.
+DATA, SERVICE, REPLICAS = "data", "service", "replicas"
 
 
 class Problem(str):
@@ -51,8 +53,10 @@ class Finding:
     """The result of one check: its description, the number of items checked, the violations, and the anomalies that
     the configured consistency allows."""
 
-    def __init__(self, message):
+    def __init__(self, message, subject=DATA):
         self.message = message
+        self.subject = subject
+        self.spoiled_by = None  # The reason why this check does not count (interference.py).
         self.looked = 0
         self.objections = []
         self.allowed = []
@@ -72,8 +76,14 @@ class Finding:
         """A check passes only if it examined at least one item."""
         return self.looked > 0 and not self.objections
 
+    def is_broken(self):
+        return not self.is_passed() and not self.spoiled_by
+
     def lines(self, journal=None, began=0):
         """Yield the result for a terminal. With `journal` (see Load.journal), a violation also shows its requests."""
+        if self.spoiled_by:
+            yield f"{'?':6} {self.message}: could not be checked"
+            return
         verdict = "ok" if self.is_passed() else "FAILED" if self.looked else "FAILED: nothing was checked"
         allowed = f", {len(self.allowed)} allowed" if self.allowed else ""
         yield f"{verdict:6} {self.message}: {self.looked} checked, {len(self.objections)} violations{allowed}"

@@ -1,14 +1,21 @@
-"""Writes the folder of a run: report.html, report.json and, if the run has failed, its history and logs."""
+"""Writes the folder of a run: report.html, report.json and, if the run has failed, its history and logs.
+
+The folder can be one in which other users write, such as /tmp, while the tool runs as root. So it is opened one name at
+a time, without following their symbolic links, and each file is created anew in the opened folder.
+"""
 
 import base64
+import contextlib
+import errno
 import hashlib
+import itertools
 import json
 import os
 import pathlib
 import re
 import shutil
+import stat
 import string
-import tempfile
 import time
 
 from chaos.base import CHART_JS
@@ -18,13 +25,66 @@ from chaos.records import history_text
 from chaos.support.checks import Failed
 
 PAGE = pathlib.Path(__file__).parent / "page"
+LINKS_MAX = 40
+ONLY_PATH = os.O_PATH | os.O_NOFOLLOW
+
+
+def open_folder(path):
+    """Create a folder and its parents if necessary, and return a descriptor for it. Raise OSError if that fails."""
+    trusted = os.geteuid(), os.stat("/").st_uid  # In a user namespace, the id of root is not 0.
+    names, links_count = list(pathlib.PurePath(path).parts), 0
+    folder = os.open(".", ONLY_PATH)
+    try:
+        while names:
+            name = names.pop(0)
+            with contextlib.suppress(FileExistsError):
+                os.mkdir(name, dir_fd=folder)
+            found = os.open(name, ONLY_PATH, dir_fd=folder)
+            status = os.fstat(found)
+            if stat.S_ISLNK(status.st_mode):
+                names[:0] = pathlib.PurePath(os.readlink("", dir_fd=found)).parts
+                os.close(found)
+                links_count += 1
+                if status.st_uid not in trusted:
+                    raise OSError(errno.ELOOP, f"{name} is a symbolic link of another user")
+                if links_count > LINKS_MAX:
+                    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP))
+            else:
+                os.close(folder)
+                folder = found
+        return os.dup(folder)
+    finally:
+        os.close(folder)
+
+
+@contextlib.contextmanager
+def opened(path):
+    folder = open_folder(path)
+    try:
+        yield folder
+    finally:
+        os.close(folder)
+
+
+def create(folder, name):
+    """Return a new binary file in an opened folder. A link or a file of that name is replaced, and never written to."""
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(name, dir_fd=folder)
+    return open(os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, dir_fd=folder), "wb")
+
+
+def write(folder, name, text):
+    with create(folder, name) as file:
+        file.write(text.encode())
 
 
 def check_writable(parent):
     """Create the folder for reports. Raise Failed if that is impossible, so that no run is made in vain."""
     try:
-        os.makedirs(parent, exist_ok=True)
-        tempfile.TemporaryFile(dir=parent).close()
+        with opened(parent) as folder:
+            name = f".probe-{os.getpid()}"
+            write(folder, name, "")
+            os.unlink(name, dir_fd=folder)
     except OSError as problem:
         raise Failed(
             f"no report can be written to {parent}: {problem.strerror}; choose a folder with --report"
@@ -33,15 +93,13 @@ def check_writable(parent):
 
 def new_folder(parent, name):
     """Create the folder PARENT/NAME-TIME, and return its path. A number is appended if that exists."""
-    stem = os.path.join(parent, f"{pathlib.Path(name).stem}-{time.strftime('%Y%m%d-%H%M%S')}")
-    folder, number = stem, 1
-    while True:
-        try:
-            os.makedirs(folder)
-            return folder
-        except FileExistsError:
-            number += 1
-            folder = f"{stem}-{number}"
+    stem = f"{pathlib.Path(name).stem}-{time.strftime('%Y%m%d-%H%M%S')}"
+    with opened(parent) as folder:
+        for number in itertools.count(1):
+            name = stem if number == 1 else f"{stem}-{number}"
+            with contextlib.suppress(FileExistsError):
+                os.mkdir(name, dir_fd=folder)
+                return os.path.join(parent, name)
 
 
 def page_of(facts):
@@ -63,16 +121,16 @@ def page_of(facts):
 
 
 def keep_evidence(facts, folder):
-    """Write the history of the run and copy the logs into `folder`. Return the names of the files."""
+    """Write the history of the run and copy the logs into an opened folder. Return the names of the files."""
     load, cluster = facts.run.load, facts.run.chaos.cluster
-    with open(folder / "history.jsonl", "w", encoding="ascii") as file:
-        file.writelines(json.dumps(facts.operation(operation)) + "\n" for operation in load.operations())
-    (folder / "registers.txt").write_text(history_text(load.registers.histories), encoding="ascii")
-    logs = {path.name: path for path in pathlib.Path(cluster.directory).glob("*.log")}
-    logs |= {f"{os.path.basename(node.name)}.log": node.log for node in cluster.nodes if os.path.isfile(node.log)}
-    for name, path in logs.items():
-        shutil.copyfile(path, folder / name)
-    return ["history.jsonl", "registers.txt", *sorted(logs)]
+    with create(folder, "history.jsonl") as file:
+        file.writelines(json.dumps(facts.operation(operation)).encode() + b"\n" for operation in load.operations())
+    write(folder, "registers.txt", history_text(load.registers.histories))
+    logs = sorted(pathlib.Path(cluster.directory).glob("*.log"))
+    for path in logs:
+        with open(path, "rb") as log, create(folder, path.name) as file:
+            shutil.copyfileobj(log, file)
+    return ["history.jsonl", "registers.txt", *(path.name for path in logs)]
 
 
 def relocate(run, folder, kept):
@@ -99,12 +157,12 @@ def save(run, folder):
     folder = pathlib.Path(folder).absolute()
     source = Facts(run)
     try:
-        folder.mkdir(parents=True, exist_ok=True)
-        kept = [] if verdict_of(run)[0] == "passed" else keep_evidence(source, folder)
-        relocate(run, folder, kept)
-        facts = source.all() | {"files": kept}
-        (folder / "report.json").write_text(json.dumps(facts, indent=1) + "\n", encoding="ascii")
-        (folder / "report.html").write_text(page_of(facts), encoding="utf-8")
+        with opened(folder) as descriptor:
+            kept = [] if verdict_of(run)[0] == "passed" else keep_evidence(source, descriptor)
+            relocate(run, folder, kept)
+            facts = source.all() | {"files": kept}
+            write(descriptor, "report.json", json.dumps(facts, indent=1) + "\n")
+            write(descriptor, "report.html", page_of(facts))
     except OSError as problem:
         raise Failed(f"the report cannot be written to {folder}: {problem}") from None
     return [

@@ -1,7 +1,8 @@
 """Runs a shell command, and remains the ancestor of all processes that it starts, including daemons.
 
-    keeper.py RESULT COMMAND
+    RINGFORT_CHAOS_COMMAND=COMMAND keeper.py RESULT
 
+The command is in no argument, so that `pkill -f worker` finds only the worker, and not the processes above it.
 When the shell ends, its exit status and the monotonic time in ns are written to the file RESULT. This program ends
 when no process of the command is left. On SIGTERM, it kills them all.
 """
@@ -16,6 +17,7 @@ import sys
 import time
 
 PR_SET_CHILD_SUBREAPER = 36
+VARIABLE = "RINGFORT_CHAOS_COMMAND"
 
 
 def descendants(ancestor):
@@ -42,11 +44,11 @@ def kill_all(*_):
     signal.setitimer(signal.ITIMER_REAL, 0.1)  # Repeat this for the processes that were forked meanwhile.
 
 
-def main(result, command):
+def main(result):
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1), 0, 0, 0)
     for number in (signal.SIGTERM, signal.SIGALRM):
         signal.signal(number, kill_all)
-    shell = subprocess.Popen(["/bin/sh", "-c", command], start_new_session=True)
+    shell = subprocess.Popen(["/bin/sh", "-c", f'eval "unset {VARIABLE}; ${VARIABLE}"'], start_new_session=True)
     with contextlib.suppress(ChildProcessError):
         while True:
             pid, status = os.wait()

@@ -28,16 +28,29 @@ NETWORK = "10.77.0"
 SWITCH_HOST = 254
 CLIENTS = SWITCH_HOST - 1
 SHARE_STEPS = 10000  # The resolution of a share of lost packets.
+LOOPBACK = "127.0.0.1"
+FILTER = "type filter hook input priority 0; policy accept;"
 NAT = "type nat hook output priority -100; policy accept;"
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def table(name, *chain):
+def table(name, *chain, **more):
     """Return nft input that replaces table `name` with one chain, or deletes it if `chain` is
-    empty."""
+    empty. `more` has the lines of further chains."""
     lines = [f"table inet {name} {{}}", f"delete table inet {name}"]
-    lines += [f"table inet {name} {{", "chain it {", *chain, "}", "}"] if chain else []
+    for title, rules in {"it": chain, **more}.items() if chain else ():
+        lines += [f"table inet {name} {{", f"chain {title} {{", *rules, "}", "}"]
     return "\n".join(lines) + "\n"
+
+
+def cut_rules(match, how):
+    """Yield the rules for the packets that `match` selects. `how` is "drop", "reset", or the share to lose."""
+    if isinstance(how, float):
+        match += f" numgen random mod {SHARE_STEPS} <= {round(how * SHARE_STEPS) - 1}"
+    if how == "reset":  # Resets must pass, or the sender would never receive them.
+        yield f"{match} tcp flags & rst == rst accept"
+        yield f"{match} meta l4proto tcp reject with tcp reset"
+    yield f"{match} drop"
 
 
 class CannotBuild(Failed):
@@ -189,25 +202,9 @@ class Lab:
         for index, space in [*enumerate(self.spaces), (CLIENTS, self.switch)]:
             rules = []
             for (source, target), how in sorted(cuts.items()):
-                if target != index:
-                    continue
-                match = f"ip saddr {{ {self.address(source)}, {self.peer_address(source)} }}"
-                if isinstance(how, float):
-                    match += f" numgen random mod {SHARE_STEPS} <= {round(how * SHARE_STEPS) - 1}"
-                if how == "reset":  # Resets must pass, or the sender would never receive them.
-                    rules.append(f"{match} tcp flags & rst == rst accept")
-                    rules.append(f"{match} meta l4proto tcp reject with tcp reset")
-                rules.append(f"{match} drop")
-            lines = [
-                "delete table inet chaos",
-                "table inet chaos {",
-                "chain in {",
-                "type filter hook input priority 0; policy accept;",
-                *rules,
-                "}",
-                "}",
-            ]
-            space.run("nft", "-f", "-", text="\n".join(lines) + "\n")
+                if target == index:
+                    rules += cut_rules(f"ip saddr {{ {self.address(source)}, {self.peer_address(source)} }}", how)
+            space.run("nft", "-f", "-", text=table("chaos", FILTER, *rules))
 
     def lead(self, index, rules):
         """Install NAT rules that redirect the outgoing connections of node `index`."""

@@ -32,10 +32,10 @@ STEPS = {
     "isolate": ("isolate NODES [with resets]", "Cut each of the nodes off from all other nodes."),
     "cut": ("cut NODES -> NODES [with resets]", "Drop the packets of one direction."),
     "loss": ("loss LINKS PERCENT", "Drop a share of the packets. `NODES -> NODES` selects one direction."),
-    "delay": ("delay LINKS TIME [jitter TIME]", "Delay peer connections in each direction."),
-    "limit": ("limit LINKS RATE [chunk BYTES]", "Limit peer connections to a rate such as 100kb/s."),
+    "delay": ("delay LINKS TIME [jitter TIME]", "Delay the TCP connections in each direction."),
+    "limit": ("limit LINKS RATE [chunk BYTES]", "Limit each TCP connection to a rate such as 100kb/s."),
     "duplicate": ("duplicate LINKS PERCENT [reorder PERCENT]", "Repeat and swap replication messages."),
-    "reset": ("reset LINKS", "Reset the peer connections once."),
+    "reset": ("reset LINKS", "Reset the TCP connections once."),
     "half-close": ("half-close LINKS dialer|acceptor", "Close the direction towards one end of peer connections."),
     "kill": ("kill NODES", "Kill nodes with SIGKILL."),
     "stop": ("stop NODES", "Shut nodes down gracefully."),
@@ -61,6 +61,10 @@ STEPS = {
     "leave": ("leave NODES", "Make nodes begin to leave."),
     "replace": ("replace OLD NEW", "Start a new node, which begins to replace a running or dead member."),
     "remove": ("remove NODES", "Remove dead nodes from the cluster."),
+    "run": (
+        "run COMMAND",
+        "Run the rest of the line as a shell command, with the variables of --run, and wait for it.",
+    ),
     "settle": ("settle", "Wait until restarts and membership changes have finished."),
     "heal": ("heal [now]", "End all faults, and settle. `heal now` does not wait."),
     "wait": (
@@ -72,15 +76,20 @@ STEPS = {
         "expect alert KIND NODES, or expect no alerts",
         "State what must hold from the last fault to the next one.",
     ),
-    "pick": ("pick NAME [COUNT]", "Give a name to running nodes that are chosen at random."),
+    "pick": (
+        "pick NAME [COUNT|half|rest]",
+        "Give a name to running nodes that are chosen at random among those without such a name.",
+    ),
     "repeat": ("repeat COUNT", "Repeat the lines up to `end`."),
     "for": ("for NAME in NODES [shuffled]", "Repeat the lines up to `end` for each node."),
     "end": ("end", "End a `repeat` or a `for`."),
 }
 FORMS = {**SETTINGS, **STEPS}
+# What other tools call these steps.
+SYNONYMS = {"sleep": "wait", "partition": "split", "exec": "run", "shell": "run", "latency": "delay", "crash": "kill"}
 TERMS = {
     "NODES": "n1 to n9, `all`, `rest`, or the name of a region, a zone or a pick, separated by spaces. "
-    "In split, cut and loss, `clients` stands for the clients and the application.",
+    "In split, cut, loss, delay, limit and reset, `clients` stands for the clients and the application.",
     "LINKS": "`NODES / NODES` for the links between two groups, or NODES for all links of those nodes.",
     "TIME": "Seconds, or a number with the unit ms, s, m or h.",
 }
@@ -146,6 +155,7 @@ class Plan:
     can_grow: bool = True  # --size may raise that number.
     spares: int = 0
     needs: set = dataclasses.field(default_factory=set)  # See scripts.py.
+    need_lines: dict = dataclasses.field(default_factory=dict)  # The first Line that has each need.
     options: dict = dataclasses.field(default_factory=dict)
     option_lines: dict = dataclasses.field(default_factory=dict)
     regions: dict = dataclasses.field(default_factory=dict)  # Node index -> name.
@@ -244,7 +254,9 @@ def read_lines(text, mistakes):
     open_loops = [Line(0, [])]
     for number, raw in enumerate(text.split("\n"), 1):
         content = raw.partition("#")[0]
-        if content.split()[:1] == ["option"]:
+        if content.split()[:1] == ["run"]:  # The shell has its own comments and separators.
+            words = raw.strip().split(None, 1) if content.split()[1:] else ["run"]
+        elif content.split()[:1] == ["option"]:
             words = re.sub(r"^(\s*option\s+[^\s=]+)\s*=", r"\1 ", content).split()
         else:
             words = re.sub(r"->|(?<![bB])/|/(?!s\b)", r" \g<0> ", content.replace(",", " ")).split()
@@ -252,8 +264,8 @@ def read_lines(text, mistakes):
             continue
         line = Line(number, words)
         if words[0] not in FORMS:
-            near = difflib.get_close_matches(words[0].lower(), FORMS, 1)
-            hint = f"did you mean {near[0]}? " if near else ""
+            near = difflib.get_close_matches(words[0].lower(), [*FORMS, *SYNONYMS], 1)
+            hint = f"did you mean {SYNONYMS.get(near[0], near[0])}? " if near else ""
             mistakes[number] = f"unknown word {words[0][:40]!r}; {hint}A line begins with one of: {', '.join(FORMS)}"
         elif words[0] == "end":
             if len(open_loops) == 1 or len(words) > 1:
@@ -351,6 +363,8 @@ class Reader:
             arguments = self.read_transition(verb, words)
         else:
             arguments = getattr(self, "read_" + verb.replace("-", "_"))(words)
+        for need in self.plan.needs:
+            self.plan.need_lines.setdefault(need, line)
         if arguments is not None:
             self.plan.steps.append(Step(line.number, text, verb, arguments, guard))
 
@@ -370,7 +384,6 @@ class Reader:
         if word == "all":
             return members if self.has_begun else list(self.states)
         if word == "clients" and allows_clients:
-            self.plan.needs.add("clients")
             return [CLIENTS]
         if word in self.picks:
             return self.picks[word]
@@ -429,9 +442,14 @@ class Reader:
             raise self.wrong_form()
         return list(itertools.product(*self.groups(lists, allows_clients=True)))
 
-    def links(self, words):
-        self.plan.needs |= {"proxy", "local-proxy"}
-        return [(a, b) for a, b in self.pairs(words) if a < b]
+    def links(self, words, allows_clients=False):
+        links = [(a, b) for a, b in self.pairs(words, allows_clients) if a < b]
+        for link in links:
+            self.plan.needs |= {"client-proxy"} if CLIENTS in link else {"proxy", "local-proxy"}
+        return links
+
+    def need_rules(self, need, pairs):
+        self.plan.needs |= {need, "client-cut"} if any(CLIENTS in pair for pair in pairs) else {need}
 
     def last_word(self, words):
         if len(words) < 2:
@@ -508,7 +526,7 @@ class Reader:
             raise self.wrong_form()
         pairs = pairs_of(words)
         self.cuts.update(pairs)
-        self.plan.needs.add("cut")
+        self.need_rules("cut", pairs)
         return pairs, "reset" if manner else "drop"
 
     def read_split(self, words):
@@ -527,7 +545,7 @@ class Reader:
     def read_loss(self, words):
         share = share_of(self.last_word(words))
         pairs = self.one_way_pairs(words) if "->" in words else self.pairs(words, allows_clients=True)
-        self.plan.needs.add("loss")
+        self.need_rules("loss", pairs)
         self.has_other_fault = True
         return pairs, share
 
@@ -537,14 +555,14 @@ class Reader:
             "delay_ms": 1000 * seconds_of(self.last_word(words), 30),
             "jitter_ms": 1000 * seconds_of(jitter, 30),
         }
-        return self.links(words), settings
+        return self.links(words, allows_clients=True), settings
 
     def read_limit(self, words):
         chunk = take_keyword(words, "chunk")
         rate = rate_of(self.last_word(words))
         # By default, a tenth of a second's bytes are forwarded at a time.
         size = count_of(chunk, 1 << 20) if chunk else max(1, rate // 10)
-        return self.links(words), {"bytes_per_second": rate, "chunk": size}
+        return self.links(words, allows_clients=True), {"bytes_per_second": rate, "chunk": size}
 
     def read_duplicate(self, words):
         reorder = take_keyword(words, "reorder")
@@ -553,7 +571,7 @@ class Reader:
         return self.links(words), settings
 
     def read_reset(self, words):
-        return (self.links(words),)
+        return (self.links(words, allows_clients=True),)
 
     def read_half_close(self, words):
         side = self.last_word(words)
@@ -731,7 +749,13 @@ class Reader:
             self.read_settle([])
         return (not words,)
 
-    # --- time, expectations and loops
+    # --- commands, time, expectations and loops
+
+    def read_run(self, words):
+        if not words:
+            raise self.wrong_form()
+        self.plan.needs |= {"application", "commands"}
+        return (words[0],)
 
     def read_wait(self, words):
         if len(words) == 2 and words[0] == "for":
@@ -779,9 +803,11 @@ class Reader:
         name = self.new_name(words)
         if len(words) > 2:
             raise self.wrong_form()
-        count = count_of(words[1], NODES_MAX) if len(words) == 2 else 1
         taken = {index for other, nodes in self.picks.items() if other != name for index in nodes} | self.leaving
         free = [index for index in self.in_state(RUNNING) if index not in taken]
+        amount = words[1] if len(words) == 2 else "1"
+        shares = {"half": len(free) // 2, "rest": len(free)}
+        count = max(1, shares[amount]) if amount in shares else count_of(amount, NODES_MAX)
         if count > len(free):
             raise Mistake(f"only {len(free)} running nodes have not been picked under another name")
         self.picks[name] = self.rng.sample(free, count)
@@ -824,7 +850,7 @@ class Reader:
         count = plan.begins + plan.spares
         for step in plan.conditions:
             targets, value = step.arguments
-            kept = [one for one in targets if (one if step.verb == "slow-disk" else max(one)) < count]
+            kept = [one for one in targets if (one if step.verb == "slow-disk" else max(set(one) - {CLIENTS})) < count]
             if not kept:
                 self.mistakes.setdefault(step.number, f"this cluster has only the nodes {names_of(range(count))}")
             step.arguments = kept, value

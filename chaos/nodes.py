@@ -21,7 +21,7 @@ import tempfile
 
 from chaos.client import Link
 from chaos.disk import Disk
-from chaos.lab import CannotBuild, Lab
+from chaos.lab import CLIENTS, CannotBuild, Lab
 from chaos.proxy import MARK
 from chaos.regional import OPTIONS as REGIONAL_OPTIONS
 from chaos.support.checks import check
@@ -54,12 +54,15 @@ class ChaosNode(Node):
         self.index = index
         self.host, self.port = address
         self.password = password
+        self.database = 0  # That of the tool's keys.
+        self.tls = None
+        self.was_revived = False  # Another program has started it while the script had it down.
         self.zone = None
         self.freezer = None
         self.disk = None  # A Disk, if the node runs with the shim.
 
     def link(self, timeout=3.0):
-        return Link(self.host, self.port, self.password, timeout)
+        return Link(self.host, self.port, self.password, timeout, self.database, self.tls)
 
     def status(self):
         """RF.STATUS JSON, or None when there is no answer."""
@@ -79,6 +82,7 @@ class LabNode(ChaosNode):
             cluster.password,
         )
         self.cluster = cluster
+        self.database = cluster.database
         self.binary = cluster.binary  # The program of the next start.
         self.directory = os.path.join(cluster.directory, self.name)
         self.clock = os.path.join(cluster.directory, f"{self.name}.clock")
@@ -234,17 +238,22 @@ class Proxy:
                 start_new_session=True,  # It must still answer after Ctrl-C, while the faults are removed.
             )
         self.log = log_path
+        self.serials = itertools.count()
 
     def name(self, a, b):
         """Return the name of the link between two nodes. The node whose name sorts first connects."""
+        if CLIENTS in (a, b):
+            return f"clients/{self.names[min(a, b)]}"
         return "-".join(sorted((self.names[a], self.names[b])))
 
     def tell(self, **command):
-        self.process.stdin.write(json.dumps(command) + "\n")
+        serial = next(self.serials)
+        self.process.stdin.write(json.dumps({"serial": serial, **command}) + "\n")
         self.process.stdin.flush()
-        answer = self.process.stdout.readline()
-        check(answer.startswith("done "), f"the proxy answers {answer!r}:\n{tail(self.log)}")
-        return int(answer.split()[1])
+        # Ctrl-C can have left the answer to an earlier command unread.
+        while not (answer := self.process.stdout.readline()).startswith(f"done {serial} "):
+            check(answer, f"the proxy has ended:\n{tail(self.log)}")
+        return json.loads(answer.split(" ", 2)[2])
 
     def set_usual(self, link, settings):
         self.usual.setdefault(link, {}).update(settings)
@@ -288,6 +297,7 @@ class Cluster:
         self.node_regions = dict(enumerate(name for name, size in self.regions.items() for _ in range(size)))
         self.zones = {}  # Node index -> name.
         self.has_local_proxy = False  # The proxy also carries the links within a region, which slows them down.
+        self.database = 0  # That of the tool's keys.
         self.has_all_listeners = False  # The nodes also serve Redis Cluster and Sentinel clients.
         self.wants_devices = False  # See Disk.mount_device.
         self.skew_library = skew_library

@@ -5,7 +5,6 @@ Each fault begins a phase, which is named by its line. The `wait` and `expect` l
 
 import dataclasses
 import re
-import sys
 import time
 
 from chaos.chaos import PROGRESS_S, WHOLE_S
@@ -18,7 +17,6 @@ REQUESTS_MIN = 600  # The clients choose their requests at random, and this many
 SHORT_CALM_S = 1  # Without a `wait`, the clients get this long to write before the first fault, and after `heal`.
 ALERT_S = 30  # Time limit for an alert to appear or to end.
 SAFE_S = 3  # `if safe` waits this long for the restart check.
-PROGRESS_INTERVAL_S = 30
 # Whether an expectation concerns writes (True), reads (False) or both.
 MUST_SUCCEED = {"available": (True, False), "writable": (True,), "readable": (False,)}
 MUST_FAIL = {"unavailable": (True, False), "unwritable": (True,)}
@@ -155,7 +153,8 @@ def inject(chaos, step):
     elif step.verb == "heal":
         chaos.heal()
     else:
-        {"loss": chaos.lose, "burst": chaos.burst, "replace": chaos.replace}[step.verb](*step.arguments)
+        methods = {"loss": chaos.lose, "burst": chaos.burst, "replace": chaos.replace, "run": chaos.run_command}
+        methods[step.verb](*step.arguments)
 
 
 def set_condition(chaos, step):
@@ -164,7 +163,8 @@ def set_condition(chaos, step):
         if step.verb == "slow-disk":
             chaos.nodes[target].disk.set_usual_delay(value)
         else:
-            chaos.cluster.proxy.set_usual(chaos.cluster.proxy.name(*target), value)
+            proxy = chaos.proxy_of(*target)
+            proxy.set_usual(proxy.name(*target), value)
     chaos.say(f"for the whole run: {step.text}")
 
 
@@ -185,8 +185,11 @@ def is_calm(fault):
 
 def play_phase(chaos, fault, steps, is_last):
     default_s = chaos.calm_s if is_calm(fault) else chaos.phase_s
-    waits = [step.arguments[0] for step in steps if step.verb == "wait"]
-    seconds = sum(default_s if wait is None else wait for wait in waits)
+    # Each wait is (seconds, words). Those from the first `wait for` on follow in their order.
+    waits = [step.arguments for step in steps if step.verb == "wait"]
+    waits = [(default_s if time_s is None else time_s, words) for time_s, *words in waits]
+    first_word = next((at for at, (_, words) in enumerate(waits) if words), len(waits))
+    seconds = sum(time_s for time_s, _ in waits[:first_word])
     if is_calm(fault) and not waits:
         seconds = chaos.calm_s if is_last else SHORT_CALM_S
     expected = [step for step in steps if step.verb == "expect"]
@@ -196,19 +199,21 @@ def play_phase(chaos, fault, steps, is_last):
             serves, refuses = chaos.expectation(*step.arguments[1])
     printed = 0 if fault is None else chaos.application.output_size()
     if fault is None:
-        chaos.calm(seconds=seconds)
+        chaos.calm(seconds=seconds, steps=steps)
     elif is_calm(fault):
-        chaos.calm(fault.text, seconds)
+        chaos.calm(fault.text, seconds, steps)
     else:
         is_skipped = fault.guard is not None and not passes_guard(chaos, fault)
-        with chaos.phase(fault.text + " (skipped)" * is_skipped, serves, refuses, seconds):
+        with chaos.phase(fault.text + " (skipped)" * is_skipped, serves, refuses, seconds, steps=steps):
             if fault.verb == "settle":
                 chaos.settle()
             elif not is_skipped:
                 inject(chaos, fault)
     phase = chaos.phases[-1]
-    for word in [word for step in steps if step.verb == "wait" for word in step.arguments[1:]]:
-        chaos.application.wait_for(word, printed, chaos.stay)
+    for time_s, words in waits[first_word:]:
+        chaos.stay(time_s)
+        for word in words:
+            chaos.application.wait_for(word, printed, chaos.stay)
         phase.end = time.monotonic_ns()
     expectations = [Expectation(step, phase) for step in expected if step.arguments[0] != "quorums"]
     chaos.expectations += expectations
@@ -228,14 +233,8 @@ def play(chaos, plan):
     for step in plan.conditions:
         set_condition(chaos, step)
     phases = phases_of(plan.steps)
-    began = reported = time.monotonic()
     for number, (fault, steps) in enumerate(phases, 1):
         play_phase(chaos, fault, steps, number == len(phases))
-        if time.monotonic() - reported > PROGRESS_INTERVAL_S and number < len(phases):
-            reported = time.monotonic()
-            left_s = (reported - began) * (len(phases) - number) / number
-            following = phases[number][0].text
-            print(f"step {number + 1} of {len(phases)}, about {left_s:.0f} s left: {following}", file=sys.stderr)
     if not is_calm(phases[-1][0]):
         chaos.calm()
     complete_history(chaos)

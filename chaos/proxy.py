@@ -1,13 +1,16 @@
-"""A fault-injecting TCP proxy for peer connections. One process serves all links of a cluster.
+"""A fault-injecting TCP proxy. One process serves all links between nodes, and another those of clients (gateway.py).
 
 nftables rules redirect peer connections to the proxy. In a Lab, each link has its own listener in
 the connecting node's namespace. For an existing cluster (users.py), all connections to a node share
 one listener (the "door" command), and the source port identifies the connecting process.
 
-Commands are JSON lines on standard input. The reply to each is a line `done N`.
+Commands are JSON lines on standard input. Each has a "serial", and its reply is a line `done SERIAL N`.
 
     {"link": "n1-n2", "listen": ["10.77.0.1", 9002], "to": ["10.77.0.2", 8379], "namespace": PATH}
     {"door": {"n1-n3": PID, "n2-n3": PID}, "to": ["127.0.0.1", 8003]}    (N is the listener's port)
+    {"clients": "clients/n1", "listen": ["127.0.0.1", 0], "to": ["10.77.0.1", 6379], "tls": null,
+                              "is_counted": true, "namespace": PATH}     (N is the listener's port)
+    {"drain": true}                                                      (N is JSON; see traffic.py)
     {"count": "n1-n2"}
     {"redirect": "n1-n2", "to": ["10.77.0.100", 8379]}
     {"set": "n1-n2", "delay_ms": 100, "jitter_ms": 20, "bytes_per_second": 0, "chunk": 0,
@@ -22,22 +25,25 @@ to arrive twice or late (IDEMPOTENT), which exclude forwarded operations, and on
 """
 
 import asyncio
-import ctypes
+import contextlib
 import json
 import os
 import random
+import resource
 import socket
 import struct
 import sys
 
-from chaos.sockets import connections
+from chaos.client import Tls, context_of
+from chaos.lab import set_namespace
+from chaos.sockets import connections, local_sockets
+from chaos.traffic import Recorder, Watch
 
 READ_SIZE = 64 * 1024
 QUEUE_MAX = 256  # Chunks in flight per direction before reading pauses.
 # The replication and anti-entropy message types; see quorum/record/message_table.h.
 IDEMPOTENT = frozenset(range(16, 25))
 MARK = 0x5246  # Socket mark that exempts the proxy's own connections from redirection.
-_libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Frames:
@@ -130,11 +136,14 @@ class Pair:
             settings = self.link.settings
             size = settings["chunk"] or len(data)
             chunk_data = data[at : at + size]
-            writer.write(chunk_data)
+            self.write(writer, chunk_data, side)
             await writer.drain()
             at += len(chunk_data)
             if settings["bytes_per_second"]:
                 await asyncio.sleep(len(chunk_data) / settings["bytes_per_second"])
+
+    def write(self, writer, data, _):
+        writer.write(data)
 
     def half_close(self, side):
         if side not in self.closed and self.writers[side].can_write_eof():
@@ -147,9 +156,9 @@ class Pair:
     def reset(self):
         """Abort the connection with a TCP reset to both ends."""
         for writer in self.writers.values():
-            sock = writer.get_extra_info("socket")
-            if sock is not None:
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            if not writer.is_closing():
+                writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                writer.transport.abort()
         self.close()
 
     def close(self):
@@ -158,8 +167,70 @@ class Pair:
         self.link.pairs.discard(self)
 
 
+class ClientPair(Pair):
+    """One connection of a client. It is accepted before the node is reached, and is reset if that fails."""
+
+    def __init__(self, link, client, connect, watch):
+        """connect() opens the streams to the node. `watch` is None unless the connection is the application's."""
+        self.link, self.watch = link, watch
+        self.writers = {"dialer": client[1]}
+        self.closed = set()
+        self.queues = {side: asyncio.Queue(QUEUE_MAX) for side in ("dialer", "acceptor")}
+        self.tasks = []
+        self.start(self.pump(client[0], "acceptor"), self.serve(connect))
+
+    def start(self, *coroutines):
+        self.tasks += map(asyncio.get_running_loop().create_task, coroutines)
+
+    async def serve(self, connect):
+        try:
+            reader, self.writers["acceptor"] = await connect()
+        except OSError as problem:
+            if self.watch:
+                self.watch.on_failed(f"{self.link.name}: {os.strerror(problem.errno) if problem.errno else problem}")
+            self.reset()
+            return
+        if self.watch:
+            self.watch.on_connected()
+        self.start(self.pump(reader, "dialer"), self.send_requests())
+        await self.send(self.queues["dialer"], "dialer")
+        self.close("the node has closed it")
+
+    async def send_requests(self):
+        await self.send(self.queues["acceptor"], "acceptor")
+        if self.writers["acceptor"].can_write_eof():
+            self.half_close("acceptor")  # The client may still read its replies.
+        else:
+            self.close()
+
+    async def pump(self, reader, side):
+        is_watched = self.watch and side == "acceptor"
+        try:
+            while data := await reader.read(READ_SIZE):
+                if is_watched:
+                    self.watch.on_bytes(data, is_from_application=True)
+                await self.queues[side].put((asyncio.get_running_loop().time() + self.link.delay(), data))
+        except OSError:
+            pass
+        if is_watched:
+            self.watch.on_closed()
+        await self.queues[side].put((0, None))
+
+    def write(self, writer, data, side):
+        if self.watch and side == "dialer":
+            self.watch.on_bytes(data, is_from_application=False)
+        writer.write(data)
+
+    def close(self, reason="it was reset"):
+        if self.watch:
+            self.watch.on_closed(reason)
+        super().close()
+        for task in self.tasks:
+            task.cancel()
+
+
 class Link:
-    """The connections from one node to another, and their fault settings."""
+    """The connections from one node to another, or from the clients to a node, and their fault settings."""
 
     QUIET = {"delay_ms": 0, "jitter_ms": 0, "bytes_per_second": 0, "chunk": 0, "duplicate": 0.0, "reorder": 0.0}
 
@@ -176,8 +247,8 @@ class Link:
 
     def socket(self):
         """Create a socket in this link's namespace. The calling thread stays in that namespace."""
-        if self.namespace is not None and _libc.setns(self.namespace, 0x40000000) != 0:
-            raise OSError(ctypes.get_errno(), "setns")
+        if self.namespace is not None:
+            set_namespace(self.namespace)
         sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         sock.setblocking(False)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
@@ -216,10 +287,53 @@ async def open_shared_listener(links, pids, to):
     return server.sockets[0].getsockname()[1]
 
 
-async def execute(links, command):
-    """Execute a command. Return the number of affected connections, or the port for "door"."""
+@contextlib.contextmanager
+def inside(namespace):
+    """Enter the network namespace with this path for a moment, unless that is None."""
+    if namespace is None:
+        yield
+        return
+    with open("/proc/thread-self/ns/net", "rb") as own, open(namespace, "rb") as other:
+        set_namespace(other.fileno())
+        yield
+        set_namespace(own.fileno())
+
+
+def is_from_own_user(writer):
+    ports = tuple(writer.get_extra_info(name)[1] for name in ("peername", "sockname"))
+    return any((one.port, one.remote_port) == ports and one.uid == os.geteuid() for one in local_sockets("self"))
+
+
+async def open_client_listener(link, recorder, command):
+    """Start a listener for the clients of one node, and return its port."""
+    tls = command["tls"] and Tls(*command["tls"])
+
+    def connect():
+        return asyncio.open_connection(*command["to"], ssl=tls and context_of(tls))
+
+    def on_dial(reader, writer):
+        if tls and tls.cert and not is_from_own_user(writer):  # Other users must not borrow the certificate.
+            writer.close()
+            return
+        writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        watch = Watch(recorder) if command.get("is_counted") else None
+        link.pairs.add(ClientPair(link, (reader, writer), connect, watch))
+
+    with inside(command.get("namespace")):
+        sock = socket.create_server(tuple(command["listen"]))
+    await asyncio.start_server(on_dial, sock=sock, backlog=socket.SOMAXCONN)
+    return sock.getsockname()[1]
+
+
+async def execute(links, recorder, command):
+    """Execute a command. Return the number of affected connections, unless the list above says otherwise."""
     affected = 0
-    if "link" in command:
+    if "clients" in command:
+        link = links.setdefault(command["clients"], Link(command["clients"], command["to"]))
+        return await open_client_listener(link, recorder, command)
+    elif "drain" in command:
+        return recorder.drain()
+    elif "link" in command:
         links[command["link"]] = link = Link(command["link"], command["to"], command["namespace"])
         await link.start(command["listen"])
     elif "door" in command:
@@ -243,14 +357,16 @@ async def execute(links, command):
 
 
 async def main():
-    links = {}
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    links, recorder = {}, Recorder()
     reader = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     while True:
         line = await reader.readline()
         if not line:
             return
-        print("done", await execute(links, json.loads(line)), flush=True)
+        command = json.loads(line)
+        print("done", command.pop("serial"), json.dumps(await execute(links, recorder, command)), flush=True)
 
 
 if __name__ == "__main__":

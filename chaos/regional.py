@@ -11,7 +11,7 @@ import math
 import random
 import threading
 
-from chaos.client import OK, UNCERTAIN, UNREACHED, Session
+from chaos.client import OK, UNCERTAIN, UNREACHED
 from chaos.support.checks import Failed
 
 DATABASE = 1
@@ -77,7 +77,7 @@ class RegionalClient(threading.Thread):
         self.load, self.records, self.node = load, records, node
         self.number = f"regional-{node.name}"
         self.random = random.Random(f"{load.seed}-{self.number}")
-        self.session = Session(load.nodes, load.password, load.timeout)
+        self.session = load.new_session()
         self.elements = (f"{node.name}-{index}" for index in itertools.count())
         self.failure = None
 

@@ -14,6 +14,7 @@ import textwrap
 from chaos.client import OK, OUTCOMES, REFUSED, UNCERTAIN, UNREACHED, answered_between
 from chaos.facts import Facts, longest_stall_ms, verdict_of
 from chaos.finding import printable
+from chaos.traffic import summary_of
 
 BUCKETS_MAX = 100
 BUCKET_MS_MIN = 100
@@ -55,6 +56,18 @@ def repair_table(phases):
         cells = "".join(f"{phase['total'][name]:{len(title) + 2}}" for name, title in REPAIR_COLUMNS.items())
         silent = [name for name, node in phase["nodes"].items() if node["silent"]]
         yield f"{number:6}.{cells}" + f"  ({', '.join(silent)} did not answer)" * bool(silent)
+
+
+def application_table(phases, traffic):
+    """Yield the application's requests in each of `phases` (see Facts.phases), and an example of each kind of error."""
+    yield f"  phase{'requests':>10}{'median':>12}{'p99':>12}  outcomes"
+    for number, counts in enumerate((phase["application"] for phase in phases), 1):
+        cells = "".join(
+            f"{'-' if counts[name] is None else f'{counts[name]:.1f} ms':>12}" for name in ("p50_ms", "p99_ms")
+        )
+        yield printable(f"{number:6}.{counts['requests']:10}{cells}  {summary_of(counts)}")
+    for kind, example in traffic.examples.items():
+        yield printable(f"  {kind}, for example: {example}")
 
 
 def timeline(chaos, rows):
@@ -117,8 +130,13 @@ def report(script, run, again):
         yield "Regional requests"
         yield from phase_table(chaos, run.load.regional.rows())
         yield ""
+    phases = list(facts.phases())
+    if run.traffic:
+        yield "Requests of your application"
+        yield from application_table(phases, run.traffic)
+        yield ""
     yield "Hints, repairs and siblings"
-    yield from repair_table(facts.phases())
+    yield from repair_table(phases)
     yield ""
     yield "Throughput per node"
     yield from timeline(chaos, rows)

@@ -11,18 +11,22 @@ import time
 from chaos.application import Application
 from chaos.audit import Audit, replies_of
 from chaos.chaos import WHOLE_S, Chaos
+from chaos.client import OWN_DATABASE
 from chaos.consistency import read_consistency
 from chaos.copies import Copies
 from chaos.copy_load import OPTIONS as COPY_OPTIONS
 from chaos.counters import Counters
-from chaos.finding import printable
+from chaos.finding import SERVICE, printable
+from chaos.gateway import Gateway
+from chaos.interference import set_aside
 from chaos.lab import CannotBuild
 from chaos.nodes import Cluster
 from chaos.player import check_expectations
+from chaos.progress import Progress
 from chaos.report import report
 from chaos.support.checks import Failed
 from chaos.support.waiting import wait_until
-from chaos.workload import PACE_S, Load
+from chaos.workload import PACE_S, ClientFailed, Load
 
 
 class Run:
@@ -37,9 +41,13 @@ class Run:
         self.ended = None  # Monotonic time in ns at which the audit ended.
         self.again = ""
         self.application = []  # The results of --run and --check (application.py).
+        self.outputs = []  # The application's last lines in each phase, and whether they are all.
+        self.traffic = None  # The application's requests (traffic.py).
         self.failure = None  # Error message if the run was aborted.
+        self.is_interrupted = False
 
     def is_passed(self):
+        """Return whether the cluster has kept its guarantees, as far as they could be checked."""
         return self.failure is None and self.audit is not None and self.audit.is_passed()
 
     def lines(self):
@@ -63,6 +71,9 @@ def own_cluster(binary, count, needs, options, checker, spares=0, regions=None, 
         options = {**options, "secret-file": "", "allow-open": "yes"}
     if "copies" in needs:
         options = {**COPY_OPTIONS, "partitions": 64, **options}  # More would leave time for few snapshots.
+    if "application" in needs:  # The tool's database gets the settings of the one that the application has by default.
+        copied = {f"db.{OWN_DATABASE}.{key[5:]}": value for key, value in options.items() if key.startswith("db.0.")}
+        options = {**copied, **options}
     cluster = Cluster(
         binary,
         count,
@@ -76,6 +87,7 @@ def own_cluster(binary, count, needs, options, checker, spares=0, regions=None, 
     cluster.has_local_proxy = "local-proxy" in needs
     cluster.wants_devices = "devices" in needs
     cluster.has_all_listeners = "application" in needs
+    cluster.database = OWN_DATABASE if "application" in needs else 0
     if plan is not None:
         cluster.node_regions, cluster.zones = plan.regions, plan.zones
     return cluster
@@ -94,9 +106,11 @@ def run_script(
     pace_s=PACE_S,
     slowdown=1,
     application=None,
+    shows_progress=False,
 ):
     """Run a script on a started cluster. Failed and OSError are reported in Run.failure, not
-    raised. `slowdown` multiplies the clients' timeout, and is passed to Load."""
+    raised, and a KeyboardInterrupt in Run.is_interrupted. `slowdown` multiplies the clients' timeout, and is passed to Load.
+    """
     run = Run(script, seed, how)
     run.again = again
     # Excuse: At the level `quorum`, a chaos test runs no transactions and no collections.
@@ -107,55 +121,91 @@ def run_script(
     if workloads and not has_transactions:
         raise CannotBuild("`workload` needs transactions, so it cannot run at the consistency level `quorum`")
     pace_s *= 5 if "copies" in script.needs or workloads else 1  # Leave CPU for the further clients.
-    run.load = Load(
-        cluster.nodes,
-        seed,
-        cluster.password,
-        timeout,
-        prefix=f"chaos:{secrets.token_hex(4)}:",
-        transactions=has_transactions,
-        collections=collections and has_transactions,
-        pace_s=pace_s,
-        regional=bool(script.regions),
-        slowdown=slowdown,
-        workloads=workloads,
-    )
-    for service in run.load.services:
-        service.prepare(functools.partial(replies_of, cluster.members()[0]))
-    run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
-    chaos.consistency = consistency
-    chaos.calm_s = calm_s or phase_s
-    run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)
-    run.counters = Counters(cluster.nodes)
-    application = application or Application(cluster)
-    run.application = application.results
-    chaos.application = application
-    chaos.has_application = application.is_present()
-    try:
-        with run.counters, application, Copies(
-            cluster, run.load
-        ) if "copies" in script.needs else contextlib.nullcontext() as chaos.copies:
-            run.load.start()
-            try:
-                script.function(chaos)
-                if chaos.copies:
-                    records = chaos.copies.records
-                    wait_until(
-                        lambda: not records.lacking(), lambda: f"the writers have used {records.lacking()}", 3 * WHOLE_S
-                    )
-            finally:
-                chaos.heal()
-                run.load.stop()
-            cluster.wait_whole(WHOLE_S)
-            application.finish(next((phase.begin for phase in chaos.phases if not phase.is_calm), 0))
-            application.check()
-            if chaos.expectations:
-                check_expectations(chaos, run.audit.finding("the expectations of the script were met"))
-            run.audit.run()
-        cluster.check_logs()
-    except CannotBuild:
-        raise
-    except (Failed, OSError, subprocess.TimeoutExpired) as problem:
-        run.failure = str(problem)
+    with Gateway(cluster, script.needs) as gateway:
+        run.load = Load(
+            cluster.nodes,
+            seed,
+            cluster.password,
+            timeout,
+            prefix=f"chaos:{secrets.token_hex(4)}:",
+            transactions=has_transactions,
+            collections=collections and has_transactions,
+            pace_s=pace_s,
+            regional=bool(script.regions),
+            slowdown=slowdown,
+            workloads=workloads,
+            link_to=gateway.link,
+        )
+        for service in run.load.services:
+            service.prepare(functools.partial(replies_of, cluster.members()[0]))
+        run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
+        chaos.consistency = consistency
+        chaos.calm_s = calm_s or phase_s
+        chaos.application = application or Application(cluster)
+        chaos.gateway = chaos.application.gateway = gateway
+        chaos.has_application = "application" in script.needs
+        chaos.progress = Progress(chaos) if shows_progress else None
+        run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)
+        run.counters = Counters(cluster.nodes)
+        run.application = chaos.application.results
+        run.traffic = gateway.traffic if chaos.has_application else None
+        run_to_end(run)
     run.ended = time.monotonic_ns()
     return run
+
+
+def run_to_end(run):
+    """Play and check the script of a run, and record how it has ended."""
+    chaos = run.chaos
+    copies = Copies(chaos.cluster, run.load) if "copies" in run.script.needs else contextlib.nullcontext()
+    has_client_failed = False
+    try:
+        with run.counters, chaos.application, copies as chaos.copies:
+            play_and_check(run)
+        chaos.cluster.check_logs()
+    except CannotBuild:
+        raise
+    except KeyboardInterrupt:
+        run.is_interrupted = True
+        run.audit.run_interrupted()
+    except (Failed, OSError, subprocess.TimeoutExpired) as problem:
+        run.failure = str(problem)
+        has_client_failed = isinstance(problem, ClientFailed)
+    chaos.gateway.collect(is_last=True)
+    run.outputs = list(chaos.application.output_between([phase.output_offset for phase in chaos.phases]))
+    set_aside(run, has_client_failed)
+
+
+def play_under_load(run):
+    chaos = run.chaos
+    run.load.start()
+    try:
+        run.script.function(chaos)
+        if chaos.copies:
+            records = chaos.copies.records
+            wait_until(lambda: not records.lacking(), lambda: f"the writers have used {records.lacking()}", 3 * WHOLE_S)
+    except BaseException:
+        for phase in chaos.phases[-1:]:
+            phase.end = time.monotonic_ns()
+        raise
+    finally:
+        try:
+            chaos.heal()
+        finally:
+            run.load.stop()
+
+
+def play_and_check(run):
+    """The audit precedes --check, which can then do with the cluster what it likes."""
+    chaos, application = run.chaos, run.chaos.application
+    play_under_load(run)
+    if chaos.progress:
+        chaos.progress.on_end()
+    chaos.cluster.wait_whole(WHOLE_S)
+    application.finish(next((phase.begin for phase in chaos.phases if not phase.is_calm), 0))
+    chaos.gateway.collect(is_last=True)
+    if chaos.expectations:
+        check_expectations(chaos, run.audit.finding("the expectations of the script were met", SERVICE))
+    run.audit.run()
+    run.counters.stop()
+    application.check()

@@ -6,7 +6,8 @@ fault that the script injects: "cut" (packet filter rules), "proxy" (all peer co
 through the proxy), "plaintext" (the nodes have no cluster secret, so the proxy can read frames),
 "clocks" (nodes run with skew.c), "kill", "pause", "freeze" and "members" (nodes join and leave).
 Script files can also need "disks" (nodes run with the shim of disk.py), "local-proxy" (the proxy also
-carries the links within a region), and the others of LAB_NEEDS. With "copies", a backup and two followers run during the script (copies.py).
+carries the links within a region), "client-proxy" and "application" (gateway.py), and the others that language.py adds.
+With "copies", a backup and two followers run during the script (copies.py).
 `regions` gives the nodes of each region. Such a cluster has as many replicas in each, a delay between
 them, and the further clients of regional.py.
 """
@@ -26,9 +27,6 @@ SCRIPTS = {}
 EXAMPLES = pathlib.Path(__file__).parent / "examples"
 FILE_BYTES_MAX = 1 << 20
 NODES_MIN = 3
-# What only a cluster in the lab provides, besides the needs that users.py knows.
-LAB_NEEDS = {"addresses", "bits", "burst", "clients", "conditions", "disks", "loss", "options", "places"}
-LAB_NEEDS |= {"status", "workloads"}
 # These scripts are written for each seed. They take several minutes, so they run only if they are named.
 CAMPAIGNS = {"bad-week": bad_week.text_of}
 
@@ -107,36 +105,6 @@ def split_brain_half(chaos):
         with chaos.phase(f"split {number}: {chaos.names(half)} | {chaos.names(rest)}", serves, refuses):
             chaos.cuts = {}
             chaos.split(half, rest)
-    chaos.calm()
-
-
-@script("bridge", nodes_min=3)
-def bridge(chaos):
-    """Split the cluster into two sides, with one node that reaches both."""
-    chaos.calm()
-    order = chaos.pick(chaos.count)
-    middle, rest = order[0], order[1:]
-    left, right = rest[: len(rest) // 2], rest[len(rest) // 2 :]
-    serves = [middle] + (left + right if chaos.count == 3 else [])
-    with chaos.phase(f"{chaos.names(left)} | {chaos.name(middle)} reaches both | {chaos.names(right)}", serves):
-        chaos.split(left, right)
-    chaos.calm()
-
-
-@script("majorities-ring", nodes_min=5)
-def majorities_ring(chaos):
-    """Let every node reach a majority, but no two nodes the same majority."""
-    chaos.calm()
-    order = chaos.pick(chaos.count)
-    reach = chaos.count // 4 + (chaos.count % 4 > 2) or 1
-    cuts = [
-        (a, b)
-        for i, a in enumerate(order)
-        for j, b in enumerate(order)
-        if min((i - j) % chaos.count, (j - i) % chaos.count) > reach
-    ]
-    with chaos.phase(f"each node reaches {2 * reach} neighbours in the ring {chaos.names(order)}"):
-        chaos.cut(cuts)
     chaos.calm()
 
 

@@ -1,8 +1,8 @@
-"""Injects faults into an existing cluster on this machine (--nodes).
+"""Injects faults into an existing cluster (--nodes). remote.py extends this to several machines.
 
-Processes are paused and killed by the pids that the user provides. A killed node is restarted with
-the command line read from /proc. Cuts are nftables rules on the loopback device, in a separate
-table that is removed afterwards.
+Processes are paused, killed and restarted (restart.py) through a shell on their host (shell.py). On this machine, the
+user provides their pids, and cuts are nftables rules on the loopback device, in a separate table that is removed
+afterwards.
 
 All nodes share the address 127.0.0.1, so a link is identified by its two ports, which are read from
 /proc. The sender of a new connection cannot be identified, so cutting one link to a node blocks all
@@ -11,24 +11,36 @@ proxy, and existing connections are reset so that the nodes reconnect. Gossip da
 one peer port to another, so a cut drops exactly those of its link and direction.
 """
 
+import contextlib
+import json
 import os
+import re
+import shlex
 import shutil
 import subprocess
 import tempfile
+import time
 
-from chaos.lab import NAT, table
+from chaos.client import OWN_DATABASE
+from chaos.counters import read_info
+from chaos.lab import FILTER, LOOPBACK, NAT, CannotBuild, cut_rules, table
 from chaos.nodes import START_S, ChaosNode, Proxy, can_freeze, make_freezer, remove_freezer, write
 from chaos.proxy import MARK
-from chaos.sockets import connections, socket_inodes
+from chaos.restart import CannotRestart, restart_of
+from chaos.shell import Shell, piped
+from chaos.sockets import connections, parse_sockets, plain_address
 from chaos.support.checks import Failed, check
+from chaos.support.processes import STOP_S
+from chaos.support.resp import Error
 from chaos.support.waiting import wait_until
 
 TABLE = "ringfort_chaos"
 TABLE_OF_PROXY = "ringfort_chaos_proxy"
-LOOPBACK = "127.0.0.1"
+HARMLESS = {"output", "application", "commands", "client-proxy"}  # These needs of a script ask nothing of the hosts.
+ALIVE_INTERVAL_S = 1
 
 
-class Refused(Failed):
+class Refused(CannotBuild):
     """The request is not possible or not permitted. The message gives the reason and the remedy."""
 
 
@@ -46,67 +58,162 @@ def nft(text):
         raise Failed(f"nft: {result.stdout.strip()}")
 
 
+def removal_of(name):
+    """Return the shell command that removes a table."""
+    return piped(table(name), "nft -f -")
+
+
+def split_address(text):
+    """Return the host and the port of HOST:PORT or [HOST]:PORT. Raise ValueError for another text."""
+    host, _, port = text.rpartition(":")
+    if not host or not 0 < int(port) < 65536:
+        raise ValueError(text)
+    return host.strip("[]"), int(port)
+
+
 class UsersNode(ChaosNode):
-    """One node of an existing cluster."""
+    """One node of an existing cluster. With `prefix`, the words that reach its host, the node itself tells its pid."""
 
-    def __init__(self, index, address, pid, password):
-        host, _, port = address.rpartition(":")
-        if not host or not port.isdigit():
-            raise Refused(f"--nodes takes HOST:PORT,... of standalone-mode listeners, not '{address}'")
-        super().__init__(index, address, os.devnull, (host, int(port)), password, pid)
-        self.peer_port = None
-        self.how = None  # (command, directory) for restarting a killed node.
-        status = self.status()
-        if status is None:
-            raise Refused(
-                f"{address} does not answer RF.STATUS; is it a node's standalone-mode listener, and is "
-                "--password correct?"
-            )
-        me = next(member for member in status["members"] if member["self"])
-        self.name = me["name"]
-        self.peer_port = int(me["peer"].rpartition(":")[2])
-        self.check_pid()
-
-    def check_pid(self):
-        """Check that the pid belongs to the process on the node's port, so that no other process is
-        killed."""
-        if self.pid is None:
-            return
+    def __init__(self, index, address, pid, password, tls=None, prefix=None):
         try:
-            own = socket_inodes(self.pid)
-            with open(f"/proc/{self.pid}/net/tcp", encoding="ascii") as file:
-                rows = [line.split() for line in file.readlines()[1:]]
-        except (FileNotFoundError, PermissionError) as problem:
-            raise Refused(f"--pids: cannot inspect process {self.pid}: {problem}") from None
-        if not any(row[9] in own and row[3] == "0A" and int(row[1].split(":")[1], 16) == self.port for row in rows):
-            raise Refused(
-                f"--pids: process {self.pid} does not listen on port {self.port} of "
-                f"{self.name}; list the pids in the order of --nodes"
-            )
+            super().__init__(index, address, os.devnull, split_address(address), password, pid)
+        except ValueError:
+            raise Refused(f"--nodes takes HOST:PORT,... of standalone-mode listeners, not '{address}'") from None
+        self.database, self.tls = OWN_DATABASE, tls
+        self.shell = None  # On its host, if its process is known.
+        self.running = None  # That Process, unless the script has ended it.
+        self.owner = None  # The id of its user.
+        self.how = None  # The Restart of a node that is down.
+        self.is_restarted = False
+        self.seen_alive = 0  # The monotonic time.
+        with contextlib.closing(self.link()) as link:
+            own_port = self.introduce(link, wants_pid=prefix is not None)
+            if self.pid is not None:
+                words = [word.replace("{host}", self.host).replace("{name}", self.name) for word in prefix or ()]
+                self.attach(Shell(words), own_port, is_remote=prefix is not None)
 
-    def save_command(self):
+    def introduce(self, link, wants_pid):
+        """Ask the node for its name and addresses. Return the port from which it sees the connection come."""
+        try:
+            replies = link.pipeline([("RF.STATUS", "JSON"), ("CLIENT", "INFO")])
+            for error in (reply for reply in replies if isinstance(reply, Error)):
+                raise ConnectionError(error)
+            if wants_pid:
+                self.pid = int(read_info(link, ["server"])["process_id"])
+            me = next(member for member in json.loads(replies[0])["members"] if member["self"])
+        except (OSError, Failed, StopIteration) as problem:
+            raise Refused(
+                f"{self.name} does not answer RF.STATUS ({problem}); is it a node's standalone-mode listener, and are "
+                "the password and the TLS flags correct?"
+            ) from None
+        if not re.fullmatch(r"\w[\w.+-]*", me["name"]):  # It becomes a part of the prefix.
+            raise Refused(f"{self.name} has the impossible name {me['name']!r}")
+        self.name = me["name"]
+        self.peer_host, self.peer_port = split_address(me["peer"])
+        client = dict(word.split("=", 1) for word in replies[1].decode().split())
+        own_host, own_port = split_address(client["addr"])
+        self.seen_as = plain_address(own_host)  # The address of this machine.
+        self.client_port = split_address(client["laddr"])[1]
+        return own_port
+
+    def attach(self, shell, own_port, is_remote):
+        """Check that the pid belongs to the process at the other end of the connection, so that no other is killed."""
+        self.shell, self.running, self.should_run = shell, shell.find(self.pid), True
+        for one in self.sockets():
+            if (one.port, one.remote_port) == (self.client_port, own_port):
+                self.owner = one.uid
+                return
+        shell.close()
+        if is_remote:
+            raise Refused(
+                f"{shell.name} does not find {self.name} in process {self.pid}; the prefix must lead to the machine or "
+                "container of the node, as root or as the node's user"
+            )
+        raise Refused(
+            f"--pids: process {self.pid} does not listen on port {self.port} of {self.name}, or belongs to another "
+            "user; list the pids in the order of --nodes"
+        )
+
+    def sockets(self):
+        """Return the TCP sockets of the process."""
         proc = f"/proc/{self.pid}"
-        with open(f"{proc}/cmdline", "rb") as file:
-            command = [os.fsdecode(word) for word in file.read().split(b"\0")[:-1]]
-        log = os.readlink(f"{proc}/fd/1")
-        command[0] = os.readlink(f"{proc}/exe")
-        self.how = command, os.readlink(f"{proc}/cwd")
-        self.log = log if os.path.isfile(log) else os.devnull
+        _, text = self.shell.attempt(f"ls -ln {proc}/fd; cat {proc}/net/tcp {proc}/net/tcp6")
+        inodes = set(re.findall(r"socket:\[(\d+)\]", text))
+        return [one for one in parse_sockets(text) if one.inode in inodes]
+
+    def find_restart(self):
+        try:
+            return restart_of(self.shell, self.running, self.owner, self.password)
+        except CannotRestart as problem:
+            raise Refused(
+                f"{self.name} must not be killed or stopped, because it could not return: {problem}"
+            ) from None
+
+    def is_running(self):
+        return self.running is not None and self.shell.succeeds(self.running.is_alive())
+
+    def check_alive(self):
+        if self.shell is None:
+            return
+        self.shell.check()
+        if self.should_run and time.monotonic() - self.seen_alive > ALIVE_INTERVAL_S:
+            check(self.is_running(), f"{self.name} (pid {self.pid}) exited unexpectedly; see its log")
+            self.seen_alive = time.monotonic()
+
+    def pause(self):
+        self.shell.guard("pause", self.running.signal("CONT"))
+        self.shell.run(self.running.signal("STOP"))
+
+    def resume(self):
+        self.shell.run(self.running.signal("CONT"))
+        self.shell.dismiss("pause")
 
     def kill(self):
-        self.save_command()
-        super().kill()
+        self.how = self.find_restart()
+        self.end(f"{self.running.signal('KILL')} && {self.how.after_kill}")
 
     def terminate(self):
-        self.save_command()
-        super().terminate()
+        self.how = self.find_restart()
+        self.end(self.how.stop)
+
+    def end(self, command):
+        """Run the command that ends the process, and wait until that is gone."""
+        ends = f"for _ in {'. ' * STOP_S}; do {self.running.is_alive()} && sleep 1; done"
+        self.shell.guard("outage", f"{ends}; {self.running.is_alive()} || {{ {self.how.start}; }}")
+        self.should_run = False
+        self.shell.run(command)
+        self.shell.dismiss("pause")
+        wait_until(self.has_ended, f"{self.name} (pid {self.pid}) exits", STOP_S)
+
+    def restore(self):
+        """End the faults that Chaos.heal() has missed, because Ctrl-C came while they began or ended."""
+        faults = self.shell.guards if self.shell else ()
+        if "pause" in faults:
+            self.resume()
+        if "outage" in faults:
+            self.start()
+
+    def reported_pid(self):
+        with contextlib.suppress(OSError), contextlib.closing(self.link(1)) as link:
+            return int(read_info(link, ["server"])["process_id"])
+        return None
 
     def start(self):
-        """Restart the node with its saved command line, in a new session so that it outlives this
-        program."""
-        command, directory = self.how
-        self.launch(command, prefix=[], cwd=directory, start_new_session=True)
-        self.how = None
+        """Start the node as it was. It outlives this program."""
+        self.shell.dismiss("outage")
+        self.shell.check()
+        pid = self.reported_pid()
+        self.was_revived |= pid is not None
+        if pid is None:
+            output = self.shell.run(self.how.start)
+            if self.how.find:
+                pid = wait_until(lambda: int(self.shell.run(self.how.find)), f"the unit of {self.name} starts")
+            else:
+                pid = int(output)
+        self.pid, self.running, self.should_run, self.is_restarted = pid, self.shell.find(pid), True, True
+        if self.how.program:  # Until then, the process has another identity.
+            has_begun = f"[ /proc/{pid}/exe -ef {shlex.quote(self.how.program)} ]"
+            wait_until(lambda: self.has_ended() or self.shell.succeeds(has_begun), f"{self.name} starts")
 
     def freeze(self):
         """Move the process into a new cgroup and freeze it. `freezer` holds that cgroup and the original one."""
@@ -114,6 +221,7 @@ class UsersNode(ChaosNode):
         with open(f"/proc/{self.pid}/cgroup", encoding="utf-8") as file:
             own = next(line[3:].rstrip("\n") for line in file if line.startswith("0::"))
         self.freezer = freezer, os.path.dirname(freezer) + own
+        self.shell.guard("freeze", f"echo {self.pid} >{shlex.quote(self.freezer[1])}/cgroup.procs")
         write(os.path.join(freezer, "cgroup.procs"), str(self.pid))
         write(os.path.join(freezer, "cgroup.freeze"), "1")
 
@@ -123,70 +231,95 @@ class UsersNode(ChaosNode):
         write(os.path.join(own, "cgroup.procs"), str(self.pid))
         remove_freezer(freezer)
         self.freezer = None
+        self.shell.dismiss("freeze")
 
 
 class UsersCluster:
-    """A context manager for an existing cluster, which removes all nftables rules on exit."""
+    """An existing cluster. It is a context manager for one run, which removes all nftables rules on exit."""
 
     is_users = True
+    FAULTS = {"cut", "proxy", "local-proxy", "kill", "pause", "freeze"}  # The needs of scripts that it meets.
+    LIMIT = "it needs a cluster that the test has started"
 
-    def __init__(self, addresses, pids, password, may_cut):
+    def __init__(self, addresses, pids, password, may_cut, tls=None, prefix=None):
         if pids and len(pids) != len(addresses):
             raise Refused(f"--pids must name one process for each of the {len(addresses)} nodes, in their order")
         self.password = password
         self.may_cut = may_cut
         self.nodes = [
-            UsersNode(index, address, pids[index] if pids else None, password)
+            UsersNode(index, address, pids[index] if pids else None, password, tls, prefix)
             for index, address in enumerate(addresses)
         ]
         status = self.nodes[0].status()
-        if len(status["members"]) != len(self.nodes):
-            raise Refused(f"the cluster has {len(status['members'])} members: name all of them in --nodes")
-        self.has_pids = bool(pids)
+        check(status, f"{self.nodes[0].name} no longer answers")
+        if sorted(member["name"] for member in status["members"]) != sorted(node.name for node in self.nodes):
+            raise Refused(f"the cluster has {len(status['members'])} members: name all of them once in --nodes")
+        self.name, self.id = status["cluster"], status["cluster_id"]
         self.has_cuts = False
         self.proxy = None  # Set only for scripts that need the proxy.
         self.directory = None  # Created in __enter__, after all arguments are validated.
+
+    def close(self):
+        for node in self.nodes:
+            if node.shell is not None:
+                node.shell.close()
 
     def members(self):
         return self.nodes
 
     def refuse(self, script):
         """Raise Refused if the script cannot run on this cluster."""
-        beyond = script.needs & {"clocks", "copies", "members", "plaintext"} | (
-            {"regions"} if script.regions else set()
-        )
-        if beyond:
+        needs = script.needs - HARMLESS
+        if beyond := needs - self.FAULTS | ({"regions"} if script.regions and not script.plan else set()):
+            if not script.plan:
+                raise Refused(f"{script.name} ({', '.join(sorted(beyond))}): {self.LIMIT}; run it without --nodes")
+            lines = {line.number: " ".join(line.words) for line in map(script.plan.need_lines.get, beyond)}
             raise Refused(
-                f"{script.name} must start its own cluster ({', '.join(sorted(beyond))}): " "run it without --nodes"
-            )
-        if script.needs - {"output"} and not self.has_pids:
-            raise Refused(f"{script.name} needs --pids, one for each of --nodes in their order")
-        if "freeze" in script.needs and not can_freeze():
-            raise Refused(f"{script.name} creates a cgroup: run it as root")
-        if script.needs & {"cut", "proxy"}:
-            if not self.may_cut:
-                raise Refused(
-                    f"{script.name} would put nftables rules on this machine's loopback device, into the "
-                    f"tables inet {TABLE} and {TABLE_OF_PROXY}: pass --i-own-this-machine to allow this"
+                "\n".join(
+                    f"{script.path}:{number}: `{text}`: {self.LIMIT}; run it without --nodes"
+                    for number, text in sorted(lines.items())
                 )
-            if os.geteuid() != 0:
-                raise Refused(f"{script.name} sets nftables rules: run it as root")
-            if any(node.host != LOOPBACK for node in self.nodes):
-                raise Refused(f"{script.name} can cut only nodes on {LOOPBACK}")
+            )
+        if needs and self.nodes[0].shell is None:
+            raise Refused(f"{script.name} needs --pids, one for each of --nodes in their order, or --remote")
+        if "freeze" in needs and not can_freeze():
+            raise Refused(f"{script.name} creates a cgroup: run it as root")
+        if needs & {"cut", "loss", "proxy"}:
+            self.refuse_cuts(script)
         if script.nodes_min > len(self.nodes):
             raise Refused(f"{script.name} needs {script.nodes_min} nodes, not {len(self.nodes)}")
+        if script.nodes_min != len(self.nodes) and script.plan:
+            raise Refused(f"{script.name} is written for {script.nodes_min} nodes, not {len(self.nodes)}")
+        for node in self.nodes if "kill" in needs else ():
+            node.find_restart()
+
+    def refuse_cuts(self, script):
+        if not self.may_cut:
+            raise Refused(
+                f"{script.name} would put nftables rules on this machine's loopback device, into the "
+                f"tables inet {TABLE} and {TABLE_OF_PROXY}: pass --i-own-this-machine to allow this"
+            )
+        if os.geteuid() != 0:
+            raise Refused(f"{script.name} sets nftables rules: run it as root")
+        if any(node.host != LOOPBACK for node in self.nodes):
+            raise Refused(f"{script.name} can cut only nodes on {LOOPBACK}; for other addresses, use --remote")
 
     def __enter__(self):
         self.wait_whole(START_S)
         self.directory = tempfile.mkdtemp(prefix="ringfort-chaos-")
+        for node in self.nodes:
+            node.is_restarted = node.was_revived = False
         return self
 
     def __exit__(self, *_):
         try:
+            for node in self.nodes:
+                node.restore()
             if self.has_cuts:
                 self.apply_cuts({})
             if self.proxy is not None:
                 nft(table(TABLE_OF_PROXY))
+                self.nodes[0].shell.dismiss("redirection")
                 self.proxy.close()  # Closing the proxy makes the nodes reconnect directly.
                 self.proxy = None
                 self.wait_whole(START_S)
@@ -230,6 +363,7 @@ class UsersCluster:
                 port = self.proxy.tell(door=dialers, to=[LOOPBACK, acceptor.peer_port])
                 rules.append(f"ip daddr {LOOPBACK} tcp dport {acceptor.peer_port} redirect to :{port}")
                 self.proxy.links += dialers
+        self.nodes[0].shell.guard("redirection", removal_of(TABLE_OF_PROXY))
         nft(table(TABLE_OF_PROXY, NAT, *rules))
         pairs = {(a.index, b.index): "reset" for a in self.nodes for b in self.nodes if a is not b}
         self.apply_cuts(pairs)
@@ -252,35 +386,34 @@ class UsersCluster:
             first = f"iif lo tcp dport {acceptor.peer_port} tcp flags & (syn | ack) == syn"
             yield f"{first} {'reject with tcp reset' if how == 'reset' else 'drop'}"
             for port_a, port_b in self.links(a, b):
-                match = f"iif lo tcp sport {port_a} tcp dport {port_b}"
-                if how == "reset":
-                    yield f"{match} tcp flags & rst == rst accept"
-                    yield f"{match} reject with tcp reset"
-                yield f"{match} drop"
+                yield from cut_rules(f"iif lo tcp sport {port_a} tcp dport {port_b}", how)
 
     def apply_cuts(self, cuts):
         """Replace all cuts. The rules are written twice to catch connections opened in between."""
         check(self.may_cut, "nftables rules require --i-own-this-machine")
-        for _ in range(2 if cuts else 1):
-            nft(
-                table(TABLE, "type filter hook input priority 0; policy accept;", *self.rules(cuts))
-                if cuts
-                else table(TABLE)
-            )
-            self.has_cuts = bool(cuts)
+        shell = self.nodes[0].shell
+        if cuts:
+            shell.guard("cut", removal_of(TABLE))
+            self.has_cuts = True
+            for _ in range(2):
+                nft(table(TABLE, FILTER, *self.rules(cuts)))
+        else:
+            nft(table(TABLE))
+            shell.dismiss("cut")
+            self.has_cuts = False
 
     def restart(self, node):
         node.start()
 
     def check_logs(self):
         for node in self.nodes:
+            node.seen_alive = 0
             node.check_alive()
 
     def remove_keys(self, keys):
-        """Delete the workload's keys in batches."""
-        link = self.nodes[0].link(10)
-        try:
+        """Delete the workload's keys in batches. Raise Failed if the cluster does not serve that."""
+        self.wait_whole(START_S)
+        with contextlib.closing(self.nodes[0].link(10)) as link:
             for i in range(0, len(keys), 200):
-                link.call("DEL", *keys[i : i + 200])
-        finally:
-            link.close()
+                batch = keys[i : i + 200]
+                wait_until(lambda: not isinstance(link.call("DEL", *batch), Error), "the tool's keys are deleted")

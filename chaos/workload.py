@@ -34,6 +34,10 @@ ROAMER_MIX = {"register": 22, "member": 22, "causal": 10, "sequence": 36, "count
 TRANSACTION_MIX = {"lock": 8, "id": 6, "bank": 12}
 
 
+class ClientFailed(Failed):
+    """A client has got a reply that its commands cannot cause."""
+
+
 def elements_of(reply):
     """(context, the union of all siblings' elements) of an RF.GET."""
     answer = fields(reply)
@@ -58,7 +62,7 @@ class Client(threading.Thread):
         self.number = number
         self.home = home
         self.random = random.Random(f"{load.seed}-{number}")
-        self.session = Session(load.nodes, load.password, load.timeout)
+        self.session = load.new_session()
         self.members = Members(load.prefix, number)
         self.sequence = Sequence(load.prefix, number)
         self.floors = {}  # Highest number seen of each sequence, and the time of that read.
@@ -226,7 +230,9 @@ class Client(threading.Thread):
 
 
 class Load:
-    """All clients of a run. `homes` has the index of each client's node, or None for one that roams."""
+    """All clients of a run. `homes` has the index of each client's node, or None for one that roams.
+
+    link_to(node, timeout) returns a client's Link."""
 
     def __init__(
         self,
@@ -242,7 +248,9 @@ class Load:
         homes=None,
         slowdown=1,
         workloads=(),
+        link_to=lambda node, timeout: node.link(timeout),
     ):
+        self.link_to = link_to
         self.nodes = nodes
         self.pace_s = pace_s
         self.slowdown = (
@@ -273,6 +281,9 @@ class Load:
         self.threads += [client for service in self.services for client in service.clients]
         self.sessions = [client.session for client in self.threads]  # Other modules add threads that have none.
 
+    def new_session(self):
+        return Session(self.nodes, [self.link_to(node, self.timeout) for node in self.nodes])
+
     def random_member(self, rng):
         """Return the index of a node that belongs to the cluster now."""
         return rng.choice([node.index for node in self.nodes if node.is_member])
@@ -282,7 +293,7 @@ class Load:
             client.start()
 
     def stop(self):
-        """Stop all clients. Afterwards every request has an outcome."""
+        """Stop all clients. Afterwards every request has an outcome. Raise ClientFailed if one had ended early."""
         self.stopping.set()
         for client in self.threads:
             client.join(4 * self.timeout + 10)
@@ -291,7 +302,7 @@ class Load:
         self.stopped = time.monotonic()
         for client in self.threads:
             if client.failure is not None:
-                raise client.failure
+                raise ClientFailed(client.failure)
 
     def operations(self):
         """Return the requests of all clients and of the audit, in the order in which they were sent."""

@@ -48,13 +48,18 @@ function duration(ms) {
 
 // ---- The verdict ----
 
+const VERDICTS = {
+  passed: ["✓", "Passed"], failed: ["✕", "Failed"], incomplete: ["?", "Incomplete"], interrupted: ["■", "Interrupted"],
+};
+
+const figure = (value, label, tone = "") => element(`div${value > 0 ? tone : ""}`, element("b", number(value)), label);
+
 function verdict() {
   const total = facts.total;
   const violations = sum(facts.checks.map((check) => check.violations_count));
-  const figure = (value, label, tone = "") => element(`div${value > 0 ? tone : ""}`, element("b", number(value)), label);
   return identified("verdict", element(
     `section.${facts.verdict}`,
-    element("h1", element("span.badge", facts.verdict === "passed" ? "✓ Passed" : "✕ Failed"), facts.script),
+    element("h1", element("span.badge", VERDICTS[facts.verdict].join(" ")), facts.script),
     identified("summary", element("p", facts.summary)),
     element("p.note", `${facts.description} ${facts.cluster}, ${facts.duration_s.toFixed(1)} s.`),
     element("p.note", "Judged as ", element("b", facts.consistency.text), `. ${facts.consistency.rule}`),
@@ -110,7 +115,7 @@ function problemGroup(tone, title, problems, count) {
 }
 
 function violations() {
-  const groups = facts.checks.filter((check) => !check.passed).map((check) => {
+  const groups = facts.checks.filter((check) => check.passed === false).map((check) => {
     const result = check.checked > 0 ? counted(check.violations_count, "violation") : "Nothing was checked";
     const title = element("h3", element("span.mark", result), ` of “${check.name}”`);
     return problemGroup("failed", title, check.violations, check.violations_count);
@@ -126,16 +131,6 @@ function staleReads() {
   });
   const note = "These reads missed an acknowledged write, which the configured consistency allows.";
   return groups.length ? section("stale", "Stale reads", note, groups) : null;
-}
-
-function application() {
-  const commands = facts.application.map((one) => element(
-    `div.problem.${one.status === 0 ? "passed" : "failed"}`,
-    element("h3", one.role === "run" ? "Application " : "Check ", element("span.mark", `exit status ${one.status}`)),
-    element("code", one.command),
-    one.output_tail ? element("pre", one.output_tail) : null,
-  ));
-  return commands.length ? section("application", "Your application", "The end of each command's output.", commands) : null;
 }
 
 // ---- Plots ----
@@ -190,15 +185,16 @@ function violationTimes(node) {
 }
 
 // Return the element of one plot. `kind` has the Chart.js type, the series, the y axis and the format of a value.
-function plot(node, kind) {
-  const [isFirst, isLast] = [node === facts.nodes[0], node === facts.nodes.at(-1)];
+// `row` has the name, the intervals and the violations of a node or the application, and its place among the rows.
+function plot(row, kind) {
+  const { isFirst, isLast } = row;
   const step = facts.series.interval_s;
   const canvas = element("canvas");
   canvas.setAttribute("role", "img");
-  canvas.setAttribute("aria-label", `${kind.title} of ${node}`);
+  canvas.setAttribute("aria-label", `${kind.title} of ${row.name}`);
   const datasets = kind.series.map(([name, label, read]) => ({
     label,
-    data: facts.series.nodes[node].map((one, index) => ({ x: (index + 0.5) * step, y: kind.scaled(read(one)) })),
+    data: row.intervals.map((one, index) => ({ x: (index + 0.5) * step, y: kind.scaled(read(one)) })),
     backgroundColor: () => color(name),
     borderColor: () => color(name),
     ...kind.style,
@@ -227,7 +223,7 @@ function plot(node, kind) {
     },
     plugins: {
       legend: { display: false },
-      phases: { isFirst, marks: violationTimes(node) },
+      phases: { isFirst, marks: row.marks },
       tooltip: {
         filter: (item) => item.parsed.y > 0,
         callbacks: {
@@ -242,11 +238,10 @@ function plot(node, kind) {
   return element(`div.plot${isFirst ? ".first" : ""}${isLast ? ".last" : ""}`, canvas);
 }
 
-// Return the two kinds of plots. All nodes share the scales, so that they can be compared.
-function plotKinds() {
+// Return the two kinds of plots. All rows of `intervals` share the scales, so that they can be compared.
+function plotKinds(intervals, outcomes) {
   const step = facts.series.interval_s;
-  const intervals = Object.values(facts.series.nodes).flat();
-  const most = Math.max(1, ...intervals.map((one) => sum(OUTCOMES.map(([, , read]) => read(one)))));
+  const most = Math.max(1, ...intervals.map((one) => sum(outcomes.map(([, , read]) => read(one)))));
   const latencies = intervals.flatMap((one) => [one.p50_ms, one.p99_ms]).filter((ms) => ms > 0);
   const low = Math.floor(Math.log10(Math.min(1, ...latencies)));
   const high = Math.ceil(Math.log10(Math.max(10, ...latencies)));
@@ -255,7 +250,7 @@ function plotKinds() {
     {
       title: "Requests per second",
       type: "bar",
-      series: OUTCOMES,
+      series: outcomes,
       style: { barPercentage: 1, categoryPercentage: 1 },
       scaled: (count) => count / step,
       format: (rate) => `${number(Math.round(rate))} per second`,
@@ -286,14 +281,111 @@ function legend(kind) {
   return element("div", element("h3", kind.title), element("div.legend", entries));
 }
 
+function chips() {
+  return element("div.chips", facts.phases.map((phase, index) => element(`span.chip.${phase.kind}`, element("b", index + 1), phase.name)));
+}
+
 function plots() {
-  const kinds = plotKinds();
-  const chips = facts.phases.map((phase, index) => element(`span.chip.${phase.kind}`, element("b", index + 1), phase.name));
-  const rows = facts.nodes.map((node) => [element("b", node), kinds.map((kind) => plot(node, kind))]);
+  const kinds = plotKinds(Object.values(facts.series.nodes).flat(), OUTCOMES);
+  const rows = facts.nodes.map((name, index) => {
+    const [isFirst, isLast] = [index === 0, index === facts.nodes.length - 1];
+    const row = { name, intervals: facts.series.nodes[name], marks: violationTimes(name), isFirst, isLast };
+    return [element("b", name), kinds.map((kind) => plot(row, kind))];
+  });
   const marks = facts.nodes.some((node) => violationTimes(node).length) ? " ▼ marks a violation; those at the right edge were found after the run." : "";
   const note = `Faults are shaded red, and healing yellow.${marks}`;
-  return section("plots", "What the clients of each node saw", note, element("div.chips", chips),
+  return section("plots", "What the tool's clients saw at each node", note, chips(),
     element("div.plots", element("span"), kinds.map(legend), rows));
+}
+
+// ---- The application ----
+
+const ERROR_COLORS = 5;
+const ROLES = { run: "Application", check: "Check", step: "Step" };
+
+// The most frequent kinds of errors have their own colors, and the others share the last one.
+function errorSeries() {
+  const kinds = Object.keys(facts.application_total.errors);
+  const groups = kinds.map((kind) => [kind]);
+  if (kinds.length > ERROR_COLORS) {
+    groups.splice(ERROR_COLORS - 1, Infinity, kinds.slice(ERROR_COLORS - 1));
+  }
+  return groups.map((group, index) => [
+    `error${index}`,
+    group.length > 1 ? "other errors" : group[0],
+    (one) => sum(Object.entries(one.errors).filter(([kind]) => group.includes(kind)).map(([, count]) => count)),
+  ]);
+}
+
+function applicationPlots() {
+  const intervals = facts.series.application;
+  const [requests, latency] = plotKinds(intervals, [["ok", "successful", (one) => one.ok]]);
+  latency.style.pointRadius = 1.6; // An application can be idle for whole intervals.
+  const events = {
+    ...requests,
+    title: "Errors and reconnections",
+    series: [...errorSeries(), ["median", "reconnection", (one) => one.reconnections]],
+    scaled: (count) => count,
+    format: number,
+    y: { stacked: true, min: 0, suggestedMax: 2, ticks: { maxTicksLimit: 4, precision: 0 } },
+  };
+  const row = { name: "the application", intervals, marks: [], isFirst: true, isLast: true };
+  return element("div.plots.own", [requests, events, latency].map((kind) => element("div", legend(kind), plot(row, kind))));
+}
+
+function applicationTables() {
+  const total = facts.application_total;
+  const cell = (value) => element(value ? "td" : "td.zero", number(value));
+  const kinds = Object.keys(total.errors);
+  const rows = facts.phases.map(({ name, kind, application: one }, index) => element(
+    `tr.${kind}`,
+    element("td", `${index + 1}. ${name}`),
+    [one.requests, one.ok, ...kinds.map((error) => new Map(Object.entries(one.errors)).get(error) ?? 0), one.reconnections].map(cell),
+    [one.p50_ms, one.p99_ms].map((ms) => element("td", duration(ms)))));
+  const examples = kinds.map((kind) => element("tr", element("td", kind), element("td", element("code", total.examples[kind]))));
+  return [
+    table(["Phase", "Requests", "OK", ...kinds, "Reconnections", "Median", "p99"], rows),
+    kinds.length ? element("div.group", element("h3", "The first error of each kind"), element("table.text", examples)) : null,
+  ];
+}
+
+function applicationTraffic() {
+  const total = facts.application_total;
+  const figures = element(
+    "div.figures",
+    figure(total.requests, "requests"),
+    figure(sum(Object.values(total.errors)), "errors", ".failed"),
+    figure(total.connections, "connections"),
+    figure(total.reconnections, "reconnections"),
+    element("div", element("b", duration(total.p50_ms)), "median latency"),
+    element("div", element("b", duration(total.p99_ms)), "99th percentile"));
+  return [figures, chips(), applicationPlots(), applicationTables()];
+}
+
+function applicationOutput() {
+  const parts = facts.phases.map((phase, index) => (phase.output.length === 0 ? null : element(
+    `div.${phase.kind}`,
+    element("span.note", `${index + 1}. ${phase.name}${phase.is_output_whole ? "" : " (the last lines)"}`),
+    element("pre", phase.output.join("\n")))));
+  return parts.some(Boolean) ? element("div.group", element("h3", "Output in each phase"), element("div.output", parts)) : null;
+}
+
+function application() {
+  const commands = facts.application.map((one) => {
+    const result = one.status === null ? "was stopped" : one.problem ?? `exit status ${one.status}`;
+    // The output of an application that has passed is shown by phase.
+    const text = one.role === "run" && !one.status ? one.note : one.output_tail;
+    return element(
+      `div.problem.${{ 0: "passed", null: "interrupted" }[one.status] ?? "failed"}`,
+      element("h3", `${ROLES[one.role]} `, element("span.mark", result)),
+      element("code", one.command),
+      text ? element("pre", text) : null);
+  });
+  const total = facts.application_total;
+  const hasTraffic = total !== null && total.connections + Object.keys(total.errors).length > 0;
+  const parts = [...commands, hasTraffic ? applicationTraffic() : null, applicationOutput()].filter(Boolean);
+  const note = "Requests are counted between the application and the nodes. The latency omits blocking commands.";
+  return parts.length ? section("application", "Your application", note, parts) : null;
 }
 
 // ---- Tables ----
@@ -333,9 +425,11 @@ function phases() {
 
 function checks() {
   const cell = (value) => element(value ? "td" : "td.zero", number(value));
+  const result = (check) => ({ true: "passed", false: "failed", null: "incomplete" })[check.passed];
   const rows = facts.checks.map((check) => element(
-    `tr.${check.passed ? "passed" : "failed"}`,
-    element("td", element("span.mark", check.passed ? "✓" : "✕"), check.name),
+    `tr.${result(check)}`,
+    element("td", element("span.mark", VERDICTS[result(check)][0]), check.name,
+      check.not_checked_because ? element("span.note", "could not be checked") : null),
     [check.checked, check.allowed_count, check.violations_count].map(cell)));
   const note = "The clients never retry, and record every reply. After the run, every key is read through every node.";
   return rows.length ? section("checks", "Checks", note, table(["Check", "Checked", "Allowed", "Violations"], rows)) : null;
@@ -351,7 +445,7 @@ function events() {
     links.length ? element("div.group", element("h3", "History and logs"), element("p", links.flatMap((link) => [link, " "]))) : null);
 }
 
-document.title = `${facts.verdict === "passed" ? "Passed" : "Failed"}: ${facts.script} · Ringfort chaos test`;
+document.title = `${VERDICTS[facts.verdict][1]}: ${facts.script} · Ringfort chaos test`;
 document.querySelector("main").append(
   ...[verdict(), violations(), application(), plots(), phases(), staleReads(), checks(), events()].filter(Boolean));
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {

@@ -1,6 +1,7 @@
 # Chaos tests: the tool in chaos/ runs real nodes under partitions, pauses, clock skew and kills. The tests create
 # network namespaces, and fail with an explanation on a machine that does not allow them.
 python_test(chaos_report report_test.py $<TARGET_FILE:check_history>)
+python_test(chaos_traffic traffic_test.py)
 if(TARGET ringfort)
   python_test(chaos_smoke smoke.py $<TARGET_FILE:ringfort> $<TARGET_FILE:check_history>)
   python_test(chaos_users users_test.py $<TARGET_FILE:ringfort> $<TARGET_FILE:check_history>)
@@ -12,7 +13,12 @@ if(TARGET ringfort)
   set_tests_properties(chaos_application PROPERTIES TIMEOUT 300)
   python_test(chaos_bad_week bad_week_test.py $<TARGET_FILE:ringfort>)
   set_tests_properties(chaos_bad_week PROPERTIES TIMEOUT 400)
-  long(40 chaos_application chaos_bad_week)
+  python_test(chaos_root root_test.py $<TARGET_FILE:ringfort>)
+  python_test(chaos_remote remote_test.py ${CMAKE_BINARY_DIR})
+  set_tests_properties(chaos_remote PROPERTIES TIMEOUT 420 REQUIRED_FILES
+    "${CMAKE_BINARY_DIR}/packaging/generated/ringfort.conf;$<TARGET_FILE:check_history>;$<TARGET_FILE:skew>")
+  long(40 chaos_remote chaos_bad_week)
+  long(65 chaos_application)
   long(80 chaos_smoke)
   long(35 chaos_users chaos_copies)
   waits(25 chaos_long_cut)

@@ -4,6 +4,7 @@
 """
 
 import glob
+import json
 import math
 import os
 import pathlib
@@ -46,6 +47,10 @@ def check_nothing_is_left(directory):
     check_equal(left + glob.glob(f"{directory}/ringfort-chaos-*"), [], "the processes and directories that are left")
 
 
+def facts_in(directory):
+    return json.loads(pathlib.Path(directory, "report/report.json").read_text())
+
+
 def a_false_expectation_outweighs_a_failed_check(ringfort):
     # With small write buffers, n2 meets the full disk before it notices it, and restarts itself with its password.
     script = "option write-buffer-bytes 64kb\noption wal-zero-fill no\n"
@@ -71,16 +76,69 @@ def a_dead_node_is_replaced_with_weak_quorums(ringfort):
         check(process.returncode == 0 and "Judged as quorum, N = 3, R = 1, W = 1" in output, output)
 
 
-def a_signal_leaves_nothing_behind(ringfort):
-    stubborn = "trap '' TERM; setsid sleep 1000 & sleep 1000 & touch started; wait"
+def a_signal_leaves_only_the_report_behind(ringfort):
+    stubborn = "trap '' TERM; setsid sleep 1000 & sleep 1000 & echo started; wait"
     with tempfile.TemporaryDirectory() as directory:
-        process = start(ringfort, directory, "delay all 1ms\npause n1\nwait 1h\n", "--run", stubborn)
-        wait_until(pathlib.Path(directory, "started").exists, "the application has started", 120)
-        process.send_signal(signal.SIGTERM)
+        process = start(ringfort, directory, "wait for started\ndelay all 1ms\npause n1\nwait 1h\n", "--run", stubborn)
+        # The step and its counts are printed while it lasts.
+        check(any("3. pause n1, wait 1h" in line for line in process.stdout), "the step is printed")
+        check(re.search(r"n1 \d+ ok.* n3 \d+ ok", line := process.stdout.readline()), line)
+        process.send_signal(signal.SIGINT)
         output, _ = process.communicate(timeout=120)
         check_equal(process.returncode, 130, f"{output}\nthe exit status")
-        check("Traceback" not in output, output)
+        check("Traceback" not in output and "/report.html" in output, output)
+        facts = facts_in(directory)
+        check_equal((facts["verdict"], facts["phases"][-1]["name"]), ("interrupted", "pause n1"), "the report")
+        check(facts["total"]["ok"] > 0 and facts["phases"][0]["output"] == ["started"], "it has the run so far")
         check_nothing_is_left(directory)
+
+
+WORKER = """
+import os, redis, time
+client = redis.Redis.from_url(os.environ["REDIS_URL"])
+while True:
+    began = time.monotonic()
+    try:
+        client.flushdb()
+        client.execute_command("NONSENSE")
+    except redis.RedisError:
+        print("slow" if time.monotonic() - began > 1 else "fast", flush=True)
+    time.sleep(0.05)
+"""
+
+
+def the_report_shows_an_application_that_flushes_its_database(ringfort):
+    with tempfile.TemporaryDirectory() as directory:
+        worker = pathlib.Path(directory, "worker.py")
+        worker.write_text(WORKER)
+        script = "wait for fast\nreset clients\nwait for fast\ndelay clients / n1 300ms\nwait for slow\nwait 1500ms\n"
+        script += (
+            f"heal now\nrun pkill -9 -f {worker}\nrun (sleep 0.1; echo replaced; sleep 1000) &\nwait for replaced\n"
+        )
+        words = "--run", f"{sys.executable} {worker}", "--check", f"{CLI} FLUSHALL", "--slow-machine", "--phase", "2.5"
+        process = start(ringfort, directory, script + "heal\nwait 0\n", *words)
+        output, _ = process.communicate(timeout=250)
+        check_equal(process.returncode, 0, f"{output}\nthe exit status")
+        facts = facts_in(directory)
+        total, delayed = facts["application_total"], facts["phases"][2]
+        check(total["ok"] > 0 and total["errors"]["ERR"] > 0 and "NONSENSE" in total["examples"]["ERR"], total)
+        check(total["errors"]["connection lost"] == total["reconnections"] == 1, total)
+        check(delayed["application"]["p99_ms"] > 570 and "slow" in delayed["output"], delayed)
+        check(delayed["end_s"] - delayed["begin_s"] > 2.5, f"the `wait` follows the word: {delayed}")
+        check(delayed["nodes"]["n1"]["p99_ms"] >= 600, f"the tool's clients are delayed too: {delayed}")
+        check_equal(sum(one["requests"] for one in facts["series"]["application"]), total["requests"], "the plot")
+        check("has ended it with SIGKILL" in output, output)
+        check_nothing_is_left(directory)
+
+
+def flushall_leaves_the_data_unchecked(ringfort):
+    with tempfile.TemporaryDirectory() as directory:
+        script = f"wait 1\nrun {CLI} EVAL \"return redis.call('flush' .. 'all')\" 0\nheal\nwait 0\n"
+        process = start(ringfort, directory, script, "--slow-machine")
+        output, _ = process.communicate(timeout=250)
+        check_equal(process.returncode, 5, f"{output}\nthe exit status")
+        for part in "has sent FLUSHALL", "was lost (sets, every node): could not be checked", "ok     replicas hold":
+            check(part in output, f"the output has {part!r}:\n{output}")
 
 
 def a_word_that_is_never_printed_fails_the_application(ringfort):
@@ -91,6 +149,14 @@ def a_word_that_is_never_printed_fails_the_application(ringfort):
             output, _ = process.communicate(timeout=120)
             check_equal(process.returncode, status, f"{output}\nthe exit status")
             check(part in output, f"the output has {part!r}:\n{output}")
+
+
+def an_application_that_never_connects_fails(ringfort):
+    with tempfile.TemporaryDirectory() as directory:
+        words = "--run", "env -u REDISCLI_AUTH redis-cli -h $REDIS_HOST PING", "--check", f"{CLI} PING"
+        process = start(ringfort, directory, "wait 0\n", "--slow-machine", *words)
+        output, _ = process.communicate(timeout=120)
+        check(process.returncode == 3 and "The application never connected" in output, output)
 
 
 def application_in(directory, text):
@@ -138,7 +204,10 @@ def body():
         an_application_that_met_no_fault_is_pointed_out,
         a_false_expectation_outweighs_a_failed_check,
         a_dead_node_is_replaced_with_weak_quorums,
-        a_signal_leaves_nothing_behind,
+        a_signal_leaves_only_the_report_behind,
+        the_report_shows_an_application_that_flushes_its_database,
+        flushall_leaves_the_data_unchecked,
+        an_application_that_never_connects_fails,
         another_signal_does_not_reach_nft,
         a_word_that_is_never_printed_fails_the_application,
     ]

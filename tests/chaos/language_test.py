@@ -16,6 +16,11 @@ from tests.support.cases import arguments, main, run_cases
 # A script with semicolons for line breaks, the line of its only mistake, and a part of the message.
 MISTAKES = [
     ("wait 1; splt n1 / n2", 2, "did you mean split?"),
+    ("sleep 1", 1, "did you mean wait?"),
+    ("partition n1 / n2", 1, "did you mean split?"),
+    ("run # nothing", 1, "run COMMAND"),
+    ("duplicate clients 5%", 1, "'clients' names no node"),
+    ("pick a rest; pick b half", 2, "only 0 running nodes"),
     ("split n1 n2", 1, "split NODES / NODES"),
     ("split n1 / n1 n2", 1, "n1 is named twice"),
     ("nodes 3; kill n4", 2, "n4 is not in the cluster yet"),
@@ -76,6 +81,32 @@ def steps_get_their_nodes_and_units(_):
     check_equal([step.arguments for step in plan.steps], expected, "the steps")
     check_equal(plan_of("isolate n2; expect rest writable").steps[1].arguments, ("writable", [0, 2]), "the rest")
     check_equal(plan_of("isolate n2; kill n3; expect quorums; wait").steps[2].arguments[1], [[0], [1]], "the sides")
+
+
+def faults_of_clients_need_only_their_own_proxy(_):
+    plan = plan_of("nodes 3; always delay clients 1ms; reset clients / n2")
+    check_equal(plan.conditions[0].arguments[0], [(0, CLIENTS), (1, CLIENTS), (2, CLIENTS)], "the links of `clients`")
+    check_equal((plan.steps[0].arguments, plan.needs), (([(1, CLIENTS)],), {"client-proxy", "conditions"}), "the reset")
+    check_equal(plan_of("delay n1 1ms").steps[0].arguments[0], [(0, 1), (0, 2)], "the links of a node")
+
+
+def a_command_keeps_its_whole_line(_):
+    command = "kill $(cat ./n7,a) '#' -> x"
+    plan = plan_of(f"  run  {command}")
+    check_equal((plan.steps[0].arguments, plan.begins), ((command,), 5), "the command and the number of nodes")
+
+
+def the_standard_faults_have_their_shapes(_):
+    def reach_in(name, size, step_index=-1):
+        """Return the nodes that each node reaches, after the cuts of an example up to a step."""
+        steps = plan_of((EXAMPLES / f"{name}.chaos").read_text(), size).steps[:step_index]
+        cuts = {pair for step in steps if step.verb in ("split", "isolate") for pair in step.arguments[0]}
+        return [frozenset(b for b in range(size) if (a, b) not in cuts) for a in range(size)]
+
+    check_equal(sorted(map(len, reach_in("bridge", 5))), [3, 3, 3, 3, 5], "the bridge")
+    check_equal([len(nodes) for nodes in set(reach_in("majorities-ring", 5))], [3] * 5, "five different majorities")
+    check_equal(sorted(map(len, set(reach_in("random-halves", 7, 2)))), [3, 4], "the halves")
+    check_equal(sorted(map(len, set(reach_in("isolate-and-kill", 5)))), [1, 4], "the isolated node")
 
 
 def the_size_follows_the_script(_):
@@ -180,6 +211,9 @@ def the_manual_has_every_line(_):
 def body():
     cases = [
         steps_get_their_nodes_and_units,
+        faults_of_clients_need_only_their_own_proxy,
+        a_command_keeps_its_whole_line,
+        the_standard_faults_have_their_shapes,
         the_size_follows_the_script,
         a_mistake_gets_its_line_and_what_is_allowed,
         the_examples_fit_every_size,

@@ -112,8 +112,8 @@ def scripts_pass_and_clean_up(demo):
     check(rules() == "", f"no rule is left: {rules()}")
     check(len(demo.started) == 1, f"one node was restarted: {demo.started}")
     with demo.cluster[0].connect() as connection:
-        left = connection.call("DBSIZE")
-        check(left == 0, f"the keys of the clients are deleted: {left} are left")
+        left = connection.info("keyspace")
+        check(not left, f"the keys of the clients are deleted: {left} are left")
     for name, pattern in (("chaos_scripts", None), ("chaos_operations", r"COUNT chaos_operations (\d+)")):
         count(name, 2 if pattern is None else sum(map(int, re.findall(pattern, output))))
 

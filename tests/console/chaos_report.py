@@ -7,6 +7,7 @@ import json
 import pathlib
 import tempfile
 
+from chaos.application import Application
 from chaos.audit import read_all
 from chaos.folder import save
 from chaos.lab import enter_user_namespace
@@ -43,13 +44,21 @@ def abort(_):
     raise OSError(HOSTILE)
 
 
-def open_report(given, browser, name, script, count, options, application=()):
+def open_report(given, browser, name, script, count, options, command=None):
     """Run a script, open its report after the cluster is gone, and return its facts."""
     folder = pathlib.Path(given.directory, f"chaos-{name}")
     with own_cluster(given.ringfort, count, script.needs, {"partitions": 32, **options}, given.checker) as cluster:
         again = f"./dev chaos --seed {SEED} {script.name}"
-        run = run_script(script, cluster, SEED, PHASE_S, given.checker, f"{count} nodes", again)
-        run.application = application
+        run = run_script(
+            script,
+            cluster,
+            SEED,
+            PHASE_S,
+            given.checker,
+            f"{count} nodes",
+            again,
+            application=Application(cluster, command),
+        )
         lines = save(run, folder)
     print("\n".join([*run.lines(), *lines]), flush=True)
     check(all(pathlib.Path(line.partition(": ")[2]).exists() for line in lines), "every path exists")
@@ -76,13 +85,14 @@ def a_sloppy_quorum_passes_and_shows_hints_and_stale_reads(given, browser):
 
 
 def a_failed_run_shows_its_violations_and_hostile_text(given, browser):
-    script = Script("roll-back", roll_back, 3, ("kill",), None, 0)
-    application = [{"role": "run", "command": f"pay {HOSTILE}", "status": 1, "output_tail": HOSTILE}]
-    facts = open_report(given, browser, "failed", script, 3, {}, application)
+    script = Script("roll-back", roll_back, 3, ("kill", "application"), None, 0)
+    cli = 'redis-cli --no-auth-warning -u "$REDIS_URL"'
+    command = f"{cli} PING; {cli} EVAL 'return redis.error_reply(ARGV[1])' 0 '{HOSTILE}'; exit 1"
+    facts = open_report(given, browser, "failed", script, 3, {}, command)
     check("Failed" in browser.text("h1"), "the run has failed")
     check("through n" in browser.text("#violations") and browser.text("#violations .operations"), "a violation")
     check(HOSTILE in browser.text("#application"), "the application's output is text")
-    check_equal(browser.evaluate(PAINTED), 6, "the plots")
+    check_equal(browser.evaluate(PAINTED), 9, "the plots of the nodes and of the application")
     check(facts["phases"][1]["nodes"]["n2"]["silent"], "the killed node is marked")
     check(any(phase["nodes"]["n2"]["restarted"] for phase in facts["phases"]), "its restart is marked")
     check("n2.log" in browser.text("#events"), "the logs are linked")

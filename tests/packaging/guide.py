@@ -28,8 +28,8 @@ MACHINES = 4
 SECONDS_MAX = 380
 
 
-def script():
-    steps = re.findall(r"^```sh\n(.*?)^```$|^<!-- test: (.*?) -->$", PAGE, re.MULTILINE | re.DOTALL)
+def script(page):
+    steps = re.findall(r"^```sh\n(.*?)^```$|^<!-- test: (.*?) -->$", page, re.MULTILINE | re.DOTALL)
     count("deploy_steps_run", len(steps))
     return "\n".join([f". {HERE}/admin/checks.sh", "set -ex", *(block or test for block, test in steps)])
 
@@ -53,8 +53,8 @@ def firewall():
 
 
 @contextlib.contextmanager
-def guide_completed(directory, start_machine, admin_path, machine_path):
-    """Run the guide in `directory`, which holds the package, and yield the machines while they still run."""
+def guide_completed(directory, start_machine, admin_path, machine_path, page=PAGE):
+    """Run `page` in `directory`, which holds the package, and yield the machines while they still run."""
     with contextlib.ExitStack() as stack:
         lab = stack.enter_context(contextlib.closing(Lab(MACHINES)))
         machines = []
@@ -70,7 +70,7 @@ def guide_completed(directory, start_machine, admin_path, machine_path):
             "MACHINE_PATH": machine_path,
         }
         status = subprocess.run(
-            ["timeout", str(SECONDS_MAX), "bash", "-c", script()],
+            ["timeout", str(SECONDS_MAX), "bash", "-c", script(page)],
             cwd=directory,
             env=environment,
             stdin=subprocess.DEVNULL,
@@ -84,19 +84,29 @@ def guide_completed(directory, start_machine, admin_path, machine_path):
         yield machines
 
 
-def body():
-    enter_user_namespace()
+@contextlib.contextmanager
+def staged_guide(build, page=PAGE):
+    """Run `page` with a staged installation of `build`. Yield its directory and the machines."""
     with tempfile.TemporaryDirectory(prefix="ringfort-guide-") as name:
         directory = pathlib.Path(name)
         stage = directory / "stage"
-        run(["cmake", "--install", sys.argv[1], "--prefix", "/usr"], 300, env={**os.environ, "DESTDIR": str(stage)})
+        run(["cmake", "--install", build, "--prefix", "/usr"], 300, env={**os.environ, "DESTDIR": str(stage)})
         (directory / "ringfort_staged.deb").write_text(str(stage))
         stand_ins = shutil.copytree(
             HERE / "machine", directory / "machine"
         )  # A machine's mounts can hide the source tree.
-        with guide_completed(directory, staged_machine, stage / "usr/bin", f"{stand_ins}:{SYSTEM_PATH}"):
+        with guide_completed(
+            directory, staged_machine, stage / "usr/bin", f"{stand_ins}:{SYSTEM_PATH}", page
+        ) as machines:
+            yield directory, machines
             for log in map(read_text, directory.glob("n?/lib/ringfort.log")):
                 check(not LOG_ALARMS.search(log), log)
+
+
+def body():
+    enter_user_namespace()
+    with staged_guide(sys.argv[1]):
+        pass
 
 
 if __name__ == "__main__":
