@@ -22,6 +22,7 @@ FIELDS = {
     "hints_delivered": "hints_delivered",
     "read_repairs": "read_repair_started",
     "anti_entropy_keys": "anti_entropy_keys_sent",
+    "keys_evicted": "keys_evicted",
     "flushalls": "cmdstat_flushall",
 }
 

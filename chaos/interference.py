@@ -1,11 +1,14 @@
 """Keeps an application from making the cluster look guilty.
 
 Beside an application, the tool's keys are in a database of their own, so FLUSHDB does not concern them. But FLUSHALL
-deletes them, and CLIENT KILL fails the tool's requests. If such a command was sent and a check fails that it could
-explain, then neither that check nor the others of its subject count. The run is incomplete instead of failed.
+deletes them, and CLIENT KILL or an overload fails the tool's requests. If that has happened and a check fails that it
+could explain, then neither that check nor the others of its subject count. The run is incomplete instead of failed.
 """
 
+import re
+
 from chaos import copy_load, regional
+from chaos.client import ERRORS
 from chaos.facts import first_line
 from chaos.finding import DATA, SERVICE
 from chaos.support.checks import Failed
@@ -16,6 +19,21 @@ def databases_of(run):
     databases = {run.chaos.nodes[0].database}
     databases |= {regional.DATABASE} if run.load.regional else set()
     return databases | (set(copy_load.DATABASES[1:]) if run.chaos.copies else set())
+
+
+def exhaustions_of(run):
+    """Yield (subject of checks, description) for each limit that other clients than the tool's made a node reach."""
+    counts = run.traffic.between() if run.traffic else {"requests": 0, "errors": {}}
+    if not counts["requests"] and not run.chaos.cluster.is_users:
+        return
+    replies = [text for invoked, text in ERRORS.items() if invoked >= run.chaos.began] + [run.failure or ""]
+    kinds = {*counts["errors"], *re.findall(r": (BUSY|OOM) ", "\n".join(replies))}
+    if "BUSY" in kinds and not any(phase.faults.overloaded for phase in run.chaos.phases):  # A `burst` explains it.
+        yield SERVICE, "the application has overloaded a node (-BUSY)"
+    if "OOM" in kinds:
+        yield SERVICE, "the application has filled maxmemory (-OOM)"
+    if run.counters.has_counted("keys_evicted"):
+        yield DATA, "the application has filled maxmemory, so that keys were evicted"
 
 
 def causes_of(run):
@@ -34,6 +52,8 @@ def causes_of(run):
             causes[DATA].append(text)
         if what not in ("FLUSHALL", "a script with SELECT"):
             causes[SERVICE].append(text)
+    for subject, text in exhaustions_of(run):
+        causes[subject].append(text)
     causes[SERVICE] += [f"another program has restarted {node.name}" for node in run.chaos.nodes if node.was_revived]
     return causes
 
@@ -59,8 +79,8 @@ def set_aside(run, has_client_failed):
         run.failure = None
     for subject, texts in causes.items():
         findings = [finding for finding in run.audit.findings if finding.subject == subject]
-        # Excuse: A chaos test does not judge the checks that a command of the application, such as FLUSHALL, can have
-        # made fail. It then ends with the status 5.
+        # Excuse: A chaos test does not judge the checks that the application can have made fail, with a command such
+        # as FLUSHALL or with a load that has caused `-BUSY`, `-OOM` or evictions. It then ends with the status 5.
         if texts and not all(finding.is_passed() for finding in findings):
             for finding in findings:
                 finding.spoiled_by = ", and ".join(texts)

@@ -4,7 +4,7 @@ import types
 from unittest import mock
 
 from chaos.audit import Audit
-from chaos.client import OWN_DATABASE
+from chaos.client import ERRORS, OWN_DATABASE
 from chaos.finding import DATA, REPLICAS, SERVICE
 from chaos.interference import set_aside
 from chaos.support.checks import Failed, check, check_equal
@@ -92,10 +92,11 @@ def other_protocols_end_the_counting():
     check_counts([(b"PING\n", b"+PONG\r\n"), (b"*x\r\nPING\n", b"+PONG\r\n")], 1, {})
 
 
-def run_after(command, audit, failure=None):
+def run_after(command, audit, failure=None, reply=b""):
     nodes = [types.SimpleNamespace(database=OWN_DATABASE, was_revived=False)]
-    run = mock.Mock(audit=audit, failure=failure, traffic=counted((encode(*command), b"")))
+    run = mock.Mock(audit=audit, failure=failure, traffic=counted((encode(*command), reply)))
     run.configure_mock(**{"chaos.nodes": nodes, "chaos.copies": None, "counters.has_counted.return_value": False})
+    run.configure_mock(**{"chaos.phases": [], "chaos.began": 10, "chaos.cluster.is_users": False})
     return run
 
 
@@ -107,13 +108,13 @@ def no_command_excuses_a_crash():
         check_equal(run.failure, failure, "the failure of the run")
 
 
-def spoiled_after(command, failing):
+def spoiled_after(command, failing, reply=b""):
     """Return the subjects of the checks that do not count, if that of `failing` fails after `command`."""
     audit = Audit(None, None, None, False)
     for subject in DATA, SERVICE, REPLICAS:
         audit.finding("passes", subject).looked = 1
     audit.finding("fails", failing).object("a violation")
-    set_aside(run_after(command, audit), has_client_failed=False)
+    set_aside(run_after(command, audit, reply=reply), has_client_failed=False)
     spoiled = {finding.subject for finding in audit.findings if finding.spoiled_by}
     check_equal(audit.is_passed(), bool(spoiled), "whether the violation is disregarded")
     return spoiled
@@ -137,6 +138,26 @@ def a_command_excuses_only_what_it_can_explain():
             check_equal(spoiled_after(command, failing), {failing} & set(subjects), f"{failing} after {command}")
 
 
+def an_overload_excuses_only_failed_requests():
+    for reply, subjects in (b"-BUSY x", {SERVICE}), (b"-OOM x", {SERVICE}), (b"-BUSYGROUP x", set()):
+        for failing in DATA, SERVICE, REPLICAS:
+            spoiled = spoiled_after(("GET", "a"), failing, reply + b"\r\n")
+            check_equal(spoiled, {failing} & subjects, f"{failing} after {reply}")
+    for invoked, subjects in (9, set()), (10, {SERVICE}):  # The first request belongs to an earlier run.
+        with mock.patch.dict(ERRORS, {invoked: "GET a: BUSY this node is overloaded"}):
+            check_equal(spoiled_after(("GET", "a"), SERVICE, b"+OK\r\n"), subjects, "after -BUSY for the tool")
+
+
+def a_full_cluster_is_excused_only_beside_an_application():
+    for failure, counter in ("unexpected error reply: OOM x", None), ("a key has vanished", "keys_evicted"):
+        for has_application in True, False:
+            run = run_after(("SET", "a", 1), Audit(None, None, None, False), failure)
+            run.traffic = run.traffic if has_application else None
+            run.counters.has_counted = {counter}.__contains__
+            set_aside(run, has_client_failed=True)
+            check_equal(run.failure, None if has_application else failure, "the failure of the run")
+
+
 def a_wrong_password_is_no_connection():
     check(not counted((b"GET a\n", b"-NOAUTH x\r\n")).has_connected(), "a request without the password")
     check(counted((b"GET a\n", b"-TRYAGAIN x\r\n")).has_connected(), "a request during a fault")
@@ -154,6 +175,8 @@ def body():
             a_wrong_password_is_no_connection,
             a_command_excuses_only_what_it_can_explain,
             no_command_excuses_a_crash,
+            an_overload_excuses_only_failed_requests,
+            a_full_cluster_is_excused_only_beside_an_application,
         ]
     )
 
