@@ -58,11 +58,18 @@ def environment_of(cluster, gateway):
     return variables
 
 
-def last_lines(path, begin, end, lines_max, bytes_max):
-    """Return the last lines between two offsets of a file, and whether they are all."""
+def without_password(output, password):
+    """Return the bytes of `output` with the password hidden. Many applications print their REDIS_URL."""
+    for form in (urllib.parse.quote(password, safe=""), password) if password else ():
+        output = output.replace(os.fsencode(form), b"***")
+    return output
+
+
+def last_lines(path, begin, end, lines_max, bytes_max, password):
+    """Return the last lines between two offsets of a file, without the password, and whether they are all."""
     with open(path, "rb") as file:
         file.seek(first := max(begin, end - bytes_max))
-        lines = file.read(end - first).decode(errors="replace").splitlines()
+        lines = without_password(file.read(end - first), password).decode(errors="replace").splitlines()
     return lines[-lines_max:], first == begin and len(lines) <= lines_max
 
 
@@ -74,6 +81,7 @@ class Command:
         cluster, gateway = application.cluster, application.gateway
         self.log = os.path.join(cluster.directory, "check.log") if role == "check" else application.log
         self.result_path = os.path.join(cluster.directory, f"{next(application.numbers)}.result")
+        self.password = cluster.password
         self.note = ""
         # The gateway speaks no TLS to the commands.
         inherited = {name: value for name, value in os.environ.items() if name not in TLS_VARIABLES}
@@ -124,7 +132,7 @@ class Command:
 
     def result(self, status, problem=None):
         """`problem` says how the command has failed, in words that follow its subject, if its status does not."""
-        lines, _ = last_lines(self.log, self.offset, os.path.getsize(self.log), TAIL_LINES, TAIL_BYTES)
+        lines, _ = last_lines(self.log, self.offset, os.path.getsize(self.log), TAIL_LINES, TAIL_BYTES, self.password)
         lines += [self.note] if self.note else []
         return {
             "role": self.role,
@@ -178,8 +186,9 @@ class Application:
         """Yield the last lines of output from each of `offsets` to the next one, and whether they are all."""
         spans = list(itertools.pairwise([*offsets, self.output_size()]))
         share = max(1, REPORT_LINES // max(1, sum(begin < end for begin, end in spans)))
+        password = self.cluster.password
         for begin, end in spans:
-            yield last_lines(self.log, begin, end, share, share * LINE_BYTES) if begin < end else ([], True)
+            yield last_lines(self.log, begin, end, share, share * LINE_BYTES, password) if begin < end else ([], True)
 
     def run_step(self, text, sleep):
         """Run the command of a `run` step, and return its exit status. Call sleep(seconds) until its shell has ended.

@@ -13,11 +13,11 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import stat
 import string
 import time
 
+from chaos.application import without_password
 from chaos.base import CHART_JS
 from chaos.facts import Facts, verdict_of
 from chaos.finding import Problem
@@ -129,7 +129,7 @@ def keep_evidence(facts, folder):
     logs = sorted(pathlib.Path(cluster.directory).glob("*.log"))
     for path in logs:
         with open(path, "rb") as log, create(folder, path.name) as file:
-            shutil.copyfileobj(log, file)
+            file.writelines(without_password(line, cluster.password) for line in log)
     return ["history.jsonl", "registers.txt", *(path.name for path in logs)]
 
 

@@ -14,8 +14,10 @@ import subprocess
 import sys
 import tempfile
 import types
+from unittest import mock
 
 from chaos.application import Application
+from chaos.folder import keep_evidence, opened
 from chaos.support.checks import check, check_equal
 from chaos.support.processes import END_WITH_PARENT, ROOT, read_text, run
 from chaos.support.waiting import wait_until
@@ -159,11 +161,11 @@ def an_application_that_never_connects_fails(ringfort):
         check(process.returncode == 3 and "The application never connected" in output, output)
 
 
-def application_in(directory, text):
+def application_in(directory, text, password=""):
     """Return an Application with the command `text`, for a cluster that exists only as an address."""
     node = types.SimpleNamespace(index=0, host="127.0.0.1", port=1)
     cluster = types.SimpleNamespace(
-        directory=directory, password="", is_users=True, nodes=[node], members=lambda: [node]
+        directory=directory, password=password, is_users=True, nodes=[node], members=lambda: [node]
     )
     return Application(cluster, text)
 
@@ -188,6 +190,19 @@ def an_application_that_met_no_fault_is_pointed_out(_):
             check_equal((result["status"], "before the first fault" in result["output_tail"]), (5, is_early), result)
 
 
+def the_output_does_not_show_the_password(_):
+    with tempfile.TemporaryDirectory() as directory:
+        with application_in(directory, 'echo "$REDIS_URL $REDIS_PASSWORD"', "top/secret") as application:
+            application.finish()
+        line = "redis://default:***@127.0.0.1:1 ***"
+        check_equal(application.results[0]["output_tail"], line, "the end of the output")
+        check_equal(list(application.output_between([0])), [([line], True)], "the output of the phase")
+        facts = mock.MagicMock(**{"run.chaos.cluster": application.cluster, "run.load.registers.histories": {}})
+        with opened(f"{directory}/report") as folder:
+            keep_evidence(facts, folder)
+        check_equal(pathlib.Path(directory, "report/run.log").read_text(), line + "\n", "the log that is kept")
+
+
 def another_signal_does_not_reach_nft(_):
     """The terminal sends Ctrl-C to the whole process group, also while nft removes the machine's rules."""
     program = "import signal; from chaos import users; signal.signal(signal.SIGINT, print); users.nft('')"
@@ -208,6 +223,7 @@ def body():
         the_report_shows_an_application_that_flushes_its_database,
         flushall_leaves_the_data_unchecked,
         an_application_that_never_connects_fails,
+        the_output_does_not_show_the_password,
         another_signal_does_not_reach_nft,
         a_word_that_is_never_printed_fails_the_application,
     ]
