@@ -25,8 +25,9 @@ LEASE_S = 15
 RENEW_S = 2
 ANSWER_S = 60
 # `started PID` prints the start time of a process, unless only its zombie is left. `alive PID TIME` tests for that time.
+# PATH loses its relative entries, because some commands run as root in the directory of a node.
 FUNCTIONS = """
-PATH=$PATH:/usr/sbin:/sbin
+PATH=$(set -f; IFS=:; for entry in $PATH; do case $entry in (/*) printf %s: "$entry"; esac; done)/usr/sbin:/sbin
 started() {
     read -r stat <"/proc/$1/stat" || return
     set -- ${stat##*") "}

@@ -137,9 +137,10 @@ class UsersNode(ChaosNode):
     def sockets(self):
         """Return the TCP sockets of the process."""
         proc = f"/proc/{self.pid}"
-        _, text = self.shell.attempt(f"ls -ln {proc}/fd; cat {proc}/net/tcp {proc}/net/tcp6")
-        inodes = set(re.findall(r"socket:\[(\d+)\]", text))
-        return [one for one in parse_sockets(text) if one.inode in inodes]
+        _, files = self.shell.attempt(f"ls -ln {proc}/fd")  # The process chooses these names, so they are kept apart.
+        _, rows = self.shell.attempt(f"cat {proc}/net/tcp {proc}/net/tcp6")
+        inodes = set(re.findall(r"^[^/\n]* -> socket:\[(\d+)\]$", files, re.MULTILINE))
+        return [one for one in parse_sockets(rows) if one.inode in inodes]
 
     def find_restart(self):
         try:

@@ -10,6 +10,7 @@ import os
 import pathlib
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import types
@@ -154,6 +155,24 @@ def the_proxy_lends_a_client_certificate_to_no_other_user(ringfort):
         check_equal(replies, [b"PONG\n", b""], "the replies to root and to another user")
 
 
+def a_directory_of_a_node_supplies_no_command(_):
+    """A restart enters the directory of the node before it drops its privileges."""
+    with shared_directory() as shared, mock.patch.dict(os.environ, PATH=f".::{os.environ['PATH']}"):
+        (shared / "stat").write_text("#!/bin/sh\necho planted\n")
+        (shared / "stat").chmod(0o755)
+        with contextlib.closing(shell.Shell()) as host:
+            check_equal(host.run(f"cd {shared} && stat -c %F ."), "directory\n", "the output of stat")
+
+
+def the_name_of_an_open_file_is_no_socket(_):
+    """The owner of a node's socket decides as which user the node may be restarted."""
+    with shared_directory() as shared, socket.create_server(("127.0.0.1", 0)) as listener:
+        row = f"0: 0100007F:0001 0100007F:0002 01 0:0 0:0 0 0 0 {os.fstat(listener.fileno()).st_ino}"
+        with open(shared / f"x\n{row}", "wb"), contextlib.closing(shell.Shell()) as host:
+            ports = [one.port for one in UsersNode.sockets(types.SimpleNamespace(pid=os.getpid(), shell=host))]
+        check(listener.getsockname()[1] in ports and 1 not in ports, f"only the real port is among {ports}")
+
+
 def state_of(process):
     return read_text(f"/proc/{process.pid}/stat").rpartition(") ")[2][0]
 
@@ -174,7 +193,11 @@ def a_pause_ends_when_its_guard_hears_nothing(_):
 
 
 def body():
-    cases = [a_pause_ends_when_its_guard_hears_nothing]
+    cases = [
+        a_pause_ends_when_its_guard_hears_nothing,
+        a_directory_of_a_node_supplies_no_command,
+        the_name_of_an_open_file_is_no_socket,
+    ]
     if os.geteuid() == 0:
         cases += [
             a_report_follows_no_link_of_another_user,
