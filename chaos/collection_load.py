@@ -183,9 +183,18 @@ class Producer(CollectionClient):
             self.records.queue.times[element].append(invoked)
         if staging:
             self.records.queue_keys.append(staging)
-        if staging and outcome == OK and self.send(("RENAMENX", staging, key))[:2] == (OK, [0]):
+        if staging and outcome == OK and self.finds_target(staging, key):
             outcome = REFUSED if self.send(("DEL", staging))[0] == OK else UNCERTAIN
         pushed.update(dict.fromkeys(elements, outcome))
+
+    def finds_target(self, staging, key):
+        """Rename `staging` to `key`. Return True if that was refused because `key` exists."""
+        try:
+            return self.send(("RENAMENX", staging, key))[:2] == (OK, [0])
+        except Failed as failure:
+            if "no such key" not in str(failure):
+                raise
+            return False  # The audit reports the elements as lost, unless an application has flushed them.
 
 
 class Consumer(CollectionClient):
