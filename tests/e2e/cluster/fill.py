@@ -171,7 +171,7 @@ def the_consumer_has_missed_nothing(test):
 
 def a_scrub_finds_the_replicas_equal(test):
     for node in test.cluster:
-        output = run([test.binary, "repair", "-p", str(node.port), "--slots", "0-16383"])
+        output = run([test.binary, "repair", "-p", str(node.port)])
         check("of 12288 slots, 12288 are identical on all replicas" in output, output)
         check_equal(number(node, "scrub_slots_lost"), 0, f"the slots of {node.name} that differ from their checksums")
         files = os.listdir(data_loss.store(node))

@@ -168,7 +168,7 @@ def a_node_that_stops_keeps_its_data_and_the_cluster_can_be_restored(cluster):
     for node in cluster:
         node.start()
     for node in cluster:
-        run(command(node, "status", "--check", "ready", "--wait", "60"), 90)
+        run(command(node, "status", "--check", "traffic", "--wait", "60"), 90)
         check_equal(
             [call(node, "GET", key) for key in ("old", "majority", "minority")],
             [b"value", b"value", None],
