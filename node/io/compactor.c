@@ -69,7 +69,8 @@ static uint64_t run_drops(struct worker *worker)
         if (!worker->is_stopped) {
             uint64_t began_ns = uv_hrtime();
             err = rocks_compaction_run_drop(worker->compactor->storage);
-            longest_ns = MAX(longest_ns, uv_hrtime() - began_ns);
+            uint64_t took_ns = uv_hrtime() - began_ns;
+            longest_ns = MAX(longest_ns, took_ns);
         }
     }
     if (err == ERR_IO) {
