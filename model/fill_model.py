@@ -45,7 +45,9 @@ NOBODY = frozenset()
 Write = collections.namedtuple("Write", "is_transaction sent stored locks counted refused has_succeeded")
 # `snapshot` is None, or the source, whether its dots have the write, and whether its records do. `files` is None, or whether
 # the loaded records have the write. `listed` is None, or a source and whether the dots that it has listed have the write.
-Joiner = collections.namedtuple("Joiner", "is_filling is_recorded snapshot files has_dot has_value is_unchecked listed merged")
+Joiner = collections.namedtuple(
+    "Joiner", "is_filling is_recorded snapshot files has_dot has_value is_unchecked listed merged"
+)
 EMPTY = Joiner(True, False, None, None, False, False, False, None, NOBODY)
 
 
