@@ -1,7 +1,7 @@
 """Writes the folder of a run: report.html, report.json and, if the run has failed, its history and logs.
 
 The folder can be one in which other users write, such as /tmp, while the tool runs as root. So it is opened one name at
-a time, without following their symbolic links, and each file is created anew in the opened folder.
+a time, without following their symbolic links, and each file is newly created in the opened folder.
 """
 
 import base64

@@ -1042,7 +1042,7 @@ static void begin_merge(struct receiver *receiver)
  * response with `digests` must wait for them.
  *
  * The pulls can fail, for example if a dot log has been truncated. The receiver then drops the
- * response, which is outdated, and compares anew as if there had been no fill. */
+ * response, which is outdated, and compares again as if there had been no fill. */
 static bool awaits_pulls(struct receiver *receiver, const struct message_digests *digests)
 {
     const struct vnode *vnode = &receiver->vnodes->partitions[receiver->partition];
