@@ -879,6 +879,20 @@ static void on_signal(uv_signal_t *handle, int number)
     }
 }
 
+/* libuv restores the default action of a signal, which ends the process with the status of a
+ * failure. A node that is about to exit therefore ignores the signal instead. One that is about to
+ * restart must still obey SIGTERM and SIGINT. */
+static void close_signals(struct server *server)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(server->signals); i++) {
+        int number = server->signals[i].signum;
+        uv_close((uv_handle_t *)&server->signals[i], NULL);
+        if (number == SIGHUP || server->signal_ns != 0) {
+            signal(number, SIG_IGN);
+        }
+    }
+}
+
 static void server_finish(struct server *server)
 {
     loop_flush(&server->loop); /* Send the last replies. */
@@ -896,10 +910,7 @@ static void server_finish(struct server *server)
     peer_set_close(&server->peers);
     udp_close(&server->udp);
     http_close(&server->http);
-    for (size_t i = 0; i < ARRAY_COUNT(server->signals); i++) {
-        uv_close((uv_handle_t *)&server->signals[i], NULL);
-    }
-    signal(SIGHUP, SIG_IGN); /* libuv has restored the default action. */
+    close_signals(server);
     uv_close((uv_handle_t *)&server->second, NULL);
     uv_close((uv_handle_t *)&server->late_stats, NULL);
     uv_close((uv_handle_t *)&server->keep_alive, NULL);

@@ -114,8 +114,10 @@ def a_stop_is_announced(cluster):
     check_equal([alerts(member) for member in cluster], [{}] * 4, "the alerts")
 
     def ends_the_delay():
+        if "ending shutdown-delay-ms early" in read_text(node.log):
+            return True
         node.signal(signal.SIGTERM)  # The node ignores it in the first second.
-        return "ending shutdown-delay-ms early" in read_text(node.log)
+        return False
 
     wait_until(ends_the_delay, "a second signal ends the delay")
     node.wait_end()
