@@ -74,8 +74,9 @@ def stop(process):
 
 
 class Qualification:
-    def __init__(self, root, steps):
+    def __init__(self, root, steps, chosen):
         self.root, self.steps = root, steps
+        self.chosen = chosen  # The steps that may run now. The report covers all steps.
         self.directory = root / "build/qualify"
         self.path = root / RECORD
         self.record = None
@@ -153,7 +154,7 @@ class Qualification:
     # -- The schedule.
 
     def due_steps(self):
-        return [step for step in self.steps if self.state(step) in (State.NOT_RUN, State.OUTDATED)]
+        return [step for step in self.chosen if self.state(step) in (State.NOT_RUN, State.OUTDATED)]
 
     def next_run(self, total_s):
         """Return the next step and its expected seconds, or None if the work is done."""
@@ -164,7 +165,7 @@ class Qualification:
                 return step, 60 * step.minutes
         left_s = total_s - self.record.seconds()
         # A step that fails at once would otherwise repeat until the time is up.
-        timed = [step for step in self.steps if step.is_timed() and self.state(step) == State.PASSED]
+        timed = [step for step in self.chosen if step.is_timed() and self.state(step) == State.PASSED]
         if left_s > 0 and timed:
             step = min(timed, key=lambda step: len(self.record.runs_of(step)))
             return step, min(60 * step.minutes, max(left_s, RUN_MIN_S))
@@ -265,7 +266,7 @@ class Qualification:
         (self.root / EXCUSES).write_text(self.excuses)
 
 
-def arguments(words):
+def arguments(words, steps):
     parser = argparse.ArgumentParser(
         prog="./dev qualify", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -274,6 +275,13 @@ def arguments(words):
         type=float,
         default=120,
         help="repeat the timed steps until all steps together have taken this long (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        choices=[step.name for step in steps],
+        metavar="STEP",
+        help="run only these steps, in this order, and leave the others for later",
     )
     action = parser.add_mutually_exclusive_group()
     action.add_argument(
@@ -286,7 +294,7 @@ def arguments(words):
 
 
 def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
-    given = arguments(words)
+    given = arguments(words, steps)
     if given.list:
         for step in steps:
             change = step.repeats_after.name.lower() if step.repeats_after else ""
@@ -297,7 +305,8 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
         )
         return 0
     try:
-        qualification = Qualification(root, steps)
+        by_name = {step.name: step for step in steps}
+        qualification = Qualification(root, steps, [by_name[name] for name in given.only or by_name])
         if given.restart or not qualification.path.exists():
             qualification.begin()
         else:

@@ -109,6 +109,12 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual((self.root / "build/good").read_text(), "ran\n")
         self.assertIn("| 3 passed, 0 failed | Passed |", self.page())
 
+    def test_steps_that_are_left_for_later_keep_the_commit_unqualified(self):
+        self.commit("fix")
+        self.assertEqual(self.qualify([GOOD, FIXABLE], "--only", "fixable"), 1)
+        self.assertIn("have not run: good/one.", self.page())
+        self.assertEqual(self.qualify([GOOD, FIXABLE]), 0)
+
     def test_each_failure_is_reported_and_stays(self):
         steps = [FIXABLE, SILENT, IDLE]
         self.assertEqual(self.qualify(steps), 1)
@@ -324,7 +330,7 @@ class QualifyTest(unittest.TestCase):
 
     def schedule(self, steps, total_s, overrun):
         """Return the names and minutes of all runs, if the fixed steps take `overrun` times their estimate."""
-        qualification, runs = qualify.Qualification(self.root, steps), []
+        qualification, runs = qualify.Qualification(self.root, steps, steps), []
         qualification.record = Record("", "", "")
         while (planned := qualification.next_run(total_s)) is not None:
             step, seconds = planned
