@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
 project(ringfort VERSION 2.3.0 LANGUAGES C CXX)
-set(RINGFORT_VERSION "${PROJECT_VERSION}-dev")
+set(RINGFORT_VERSION "${PROJECT_VERSION}")
 
 # The program is C. C++ is enabled only to link RocksDB statically.
 set(CMAKE_C_STANDARD 11)
