@@ -36,6 +36,8 @@ from chaos.support.node import remove_data
 from chaos.support.processes import ROOT, run, spawn, stop, tail
 from tests.bench import open_loop, systems
 from tests.bench.data_set import FOUNDERS, KEY_BYTES, REPLICAS, VALUE_SIZE, WAIT_S, DataSet, Member
+from tests.bench.suite import publish, results, routine
+from tests.bench.suite.sections import BASELINE, MOVES, RINGFORT
 from tests.bench.usage import Meter, children_seconds
 from tests.support.cases import main
 
@@ -337,6 +339,11 @@ def describe_cpu(nodes):
     return f"{sum(parts):.1f} ({', '.join(f'{part:.1f}' for part in parts)})" if nodes else ""
 
 
+def cpu_seconds(row):
+    """Return the CPU time of all nodes and of the subcommand, for each GB."""
+    return row["command_s_per_gb"] + sum(node[kind] for node in row.get("nodes", {}).values() for kind in THREADS)
+
+
 def cells(row):
     nodes = row.get("nodes", {})
     receivers = [nodes[name] for name in nodes if name in row["receivers"]]
@@ -357,7 +364,7 @@ def cells(row):
         "Version": row["version"],
         "GB": f"{row['gb']:.2f}",
         "MB/s": f"{row['gb'] * 1000 / row['seconds']:.0f}",
-        "CPU s/GB": f"{row['command_s_per_gb'] + sum(node[kind] for node in nodes.values() for kind in THREADS):.1f}",
+        "CPU s/GB": f"{cpu_seconds(row):.1f}",
         "Receivers (loops, workers, RocksDB)": describe_cpu(receivers),
         "Other nodes": describe_cpu(others),
         "Busiest loop, worker": ", ".join(
@@ -375,6 +382,39 @@ def print_table(rows):
     table = [cells(row) for row in rows]
     for line in (table[0].keys(), ["---"] * len(table[0]), *(row.values() for row in table)):
         print(f"| {' | '.join(line)} |", flush=True)
+
+
+def published_row(row):
+    """Return a result in the form of the section moves (suite/routine.py)."""
+    nodes = row.get("nodes", {}).values()
+    figures = {
+        "gb": row["gb"],
+        "mb_per_s": row["gb"] * 1000 / row["seconds"],
+        "cpu_s": cpu_seconds(row),
+        "loop_s": sum(node["loop"] for node in nodes),
+        "written": sum(node["written"] for node in nodes),
+        "is_complete": row.get("part_done", 1) == 1,
+    }
+    if row["clients"]:
+        figures |= {"p99": row["p99_ms"], "usual_p99": row["usual_p99_ms"], "failed": row["failed_requests"]}
+    return {
+        **{name: row[name] for name in ("system", "version", "node_gb", "rate")},
+        "workload": row["scenario"] + routine.WITH_CLIENTS * row["clients"],
+        "x": None,
+        "rounds": [{name: round(value, 3) if isinstance(value, float) else value for name, value in figures.items()}],
+    }
+
+
+def publish_latest(rows):
+    """Publish the latest result of each scenario and program."""
+    latest = list({(row["system"], row["scenario"], row["clients"]): row for row in rows}.values())
+    origins = [row["origin"] for row in latest if row["system"] == RINGFORT]
+    check(len({(origin["commit"], origin["machine"]) for origin in origins}) == 1, "the results are not of one build")
+    check(all(row.get("scrub") != "FAILED" for row in latest), "a scrub has failed")
+    section = results.Run({**origins[-1], "rows": [published_row(row) for row in latest]})
+    missing = [workload for system, workload in routine.REQUIRED if not routine.has(section, system, workload)]
+    check(not missing, f"these results are missing: {', '.join(missing)}")
+    publish.publish({MOVES: section})
 
 
 def parse_arguments():
@@ -399,6 +439,7 @@ def parse_arguments():
     add("--no-scrub", action="store_true", help="omit the scrub after each move")
     add("--out", type=pathlib.Path, default=ROOT / "build/bench/moves.jsonl", help="the results are appended to it")
     add("--report", action="store_true", help="only print the results in --out")
+    add("--publish", action="store_true", help="only copy the latest results in --out into the documents")
     given = parser.parse_args()
     given.versions = given.versions or ["this", "baseline"][: 1 + bool(given.baseline)]
     if "baseline" in given.versions and not given.baseline:
@@ -412,16 +453,18 @@ def parse_arguments():
 
 def plan(given):
     """Return the program and the first fields of the result for each run."""
-    binaries = [{"this": given.ringfort, "baseline": given.baseline}[version] for version in given.versions]
+    programs = {"this": (RINGFORT, given.ringfort), "baseline": (BASELINE, given.baseline)}
     runs = []
     for name in given.only:
         if name == "copy":
-            runs.append((None, {"scenario": name, "clients": False, "version": "cp"}))
+            runs.append((None, {"scenario": name, "clients": False, "system": routine.COPY, "version": "cp"}))
             continue
         for clients in given.clients if SCENARIOS[name].is_move or name == "flush" else ["no"]:
-            for binary in binaries:
+            for system, binary in map(programs.get, given.versions):
                 version = run([binary, "--version"]).split()[1]
-                runs.append((binary, {"scenario": name, "clients": clients == "yes", "version": version}))
+                runs.append(
+                    (binary, {"scenario": name, "clients": clients == "yes", "system": system, "version": version})
+                )
     return runs
 
 
@@ -433,6 +476,7 @@ def run_all(given, directory):
     check(given.size is None or math.isclose(given.size, size), f"{directory} has {size} GB per node: choose another")
     runs, began = plan(given), time.monotonic()
     for index, (binary, heading) in enumerate(runs):
+        heading |= {"origin": results.origin(given.ringfort), "node_gb": size, "rate": given.rate}
         eta = f", about {(time.monotonic() - began) / index * (len(runs) - index) / 60:.1f} min left" if index else ""
         clients = " with clients" if heading["clients"] else ""
         print(f"\n{index + 1} of {len(runs)}: {heading['scenario']}{clients}, {heading['version']}{eta}", flush=True)
@@ -444,13 +488,18 @@ def run_all(given, directory):
 
 def body():
     given = parse_arguments()
-    if not given.report:
+    if not given.report and not given.publish:
         given.out.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="ringfort-moves-") as temporary:
             run_all(given, pathlib.Path(given.data or temporary).resolve())
-    if given.out.exists():
+    lines = given.out.read_text(encoding="utf-8").splitlines() if given.out.exists() else []
+    rows = [json.loads(line) for line in lines]
+    if given.publish:
+        check(rows, f"{given.out} has no results")
+        publish_latest(rows)
+    elif rows:
         print(f"\nAll results in {given.out}:\n")
-        print_table([json.loads(line) for line in given.out.read_text(encoding="utf-8").splitlines()])
+        print_table(rows)
 
 
 if __name__ == "__main__":

@@ -11,5 +11,6 @@
     tables.py     Markdown tables and the verdicts on the targets
     plots.py      the plots, which svg.py draws
     sizing.py     the worked example of the page on sizing
+    routine.py    that page's tables of moves and other routine operations, which ../moves.py measures
     publish.py    copies tables and plots into the documents
 """

@@ -6,13 +6,13 @@ The text between `<!-- bench:NAME -->` and `<!-- /bench -->` in a page belongs t
 import re
 
 from chaos.support.checks import check
-from tests.bench.suite import plots, results, sizing, tables, zones
-from tests.bench.suite.sections import README_SECTIONS, STORED_SIZES
+from tests.bench.suite import plots, results, routine, sizing, tables, zones
+from tests.bench.suite.sections import MOVES, README_SECTIONS, STORED_SIZES
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3
 # These sections compare only within themselves, so they may come from another build or machine.
-SELF_CONTAINED = ("cache", "interference", "nodes", "zones")
+SELF_CONTAINED = ("cache", "interference", "nodes", "zones", MOVES)
 
 
 def image(name, folder):
@@ -40,21 +40,28 @@ def generated_files(runs):
             name: (image(name, "images") + "\n\n" if name in plots.TITLES else "")
             + tables.for_manual(name, run, has_conditions=not common or name in SELF_CONTAINED)
             for name, run in runs.items()
+            if name != MOVES
         }
         | {"origin": common or tables.origin(runs.values())},
     )
+    page, blocks = results.ROOT / "docs/operating/sizing.md", {}
     if all(name in runs for name in sizing.SECTIONS):
-        page = results.ROOT / "docs/operating/sizing.md"
-        files[page] = fill(page, {"sizing": sizing.example(runs)})
+        blocks["sizing"] = sizing.example(runs)
+    if MOVES in runs:
+        blocks |= {"moves": routine.moves(runs[MOVES]), "routine": routine.others(runs[MOVES])}
+    files[page] = fill(page, blocks)
     if all(name in runs for name in README_SECTIONS):
-        files[readme] = fill(readme, {"summary": tables.summary(runs)})
+        files[readme] = fill(readme, {"summary": tables.summary(runs, routine.summary(runs[MOVES]))})
     return files
 
 
 def publish(runs):
     """Merge `runs` into the published results, and regenerate the documents."""
     for name, run in runs.items():
-        check(run.conditions["rounds"] >= ROUNDS_MIN, f"the section {name} has fewer than {ROUNDS_MIN} rounds")
+        check(
+            name == MOVES or run.conditions["rounds"] >= ROUNDS_MIN,
+            f"the section {name} has fewer than {ROUNDS_MIN} rounds",
+        )
         check(name != "default" or tables.write_buffers(run), "the section default must be measured by work")
         check(name != "cache" or run.distinct("x") == list(STORED_SIZES), "the section cache must have all value sizes")
         check(

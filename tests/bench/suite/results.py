@@ -9,6 +9,7 @@ Its `load` has the keys_per_s of loading the data, and the bytes written per key
 A round of the section interference has only requests, failed, the percentiles, and the `seconds` that it lasted.
 A round of the section zones has requests, p50, p99, cpu_us, and the `zone_share` of the CPU time that the first zone used.
 Valkey's rows there name the command with which its writes `wait` for a replica.
+The section moves comes from moves.py. Each of its rows has one round, whose figures routine.py describes.
 """
 
 import datetime
@@ -59,6 +60,11 @@ class Run:
 
 def conditions(given):
     """Describe the machine, the source and the settings of a run that starts now."""
+    return {**origin(given.ringfort), "rounds": given.rounds, "seconds": given.seconds}
+
+
+def origin(program):
+    """Return the date, the machine, and the commit from which `program` was built."""
     model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
     memory_gb = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     commit = subprocess.run(
@@ -72,14 +78,12 @@ def conditions(given):
         capture_output=True,
         check=False,
     ).stdout
-    if not given.ringfort.startswith(f"{ROOT}/build/"):
+    if not program.startswith(f"{ROOT}/build/"):
         commit = ""  # The program may have been built from any.
     return {
         "date": datetime.date.today().isoformat(),
         "commit": commit + "-dirty" * bool(changes) if commit else "unknown",
         "machine": f"{os.cpu_count()} cores of {model[1] if model else platform.machine()}, {memory_gb:.0f} GB",
-        "rounds": given.rounds,
-        "seconds": given.seconds,
     }
 
 

@@ -324,5 +324,6 @@ SECTIONS = {
     section.__name__: section
     for section in (default, sequential, commands, scans, apps, cache, latency, interference, nodes, zones, types, keys)
 }
-README_SECTIONS = ("default", "zones")
+MOVES = "moves"  # A further section of the published results, which `./dev bench --moves` measures.
+README_SECTIONS = ("zones", "default", MOVES)
 TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")

@@ -11,6 +11,7 @@ from tests.bench.suite.sections import (
     KVROCKS,
     LARGE_CONNECTIONS,
     LARGE_SIZE,
+    README_SECTIONS,
     REDIS,
     RINGFORT,
     SCANS,
@@ -173,8 +174,9 @@ def spread(name, run):
     )
 
 
-def summary(runs):
-    """Return the README's part on speed: latency beside systems of equal durability, and CPU time beside the others."""
+def summary(runs, moves):
+    """Return the README's part on speed: latency beside systems of equal durability, CPU time beside the others, and
+    the paragraph `moves`."""
     zoned, local = runs["zones"], runs["default"]
     # Unlike WAITAOF, WAIT does not promise that a replica has synced.
     equals = [system for system in zoned_systems(zoned) if not zoned.row(system).get("wait", "").startswith("WAIT ")]
@@ -195,7 +197,8 @@ def summary(runs):
             f"In the next table, with {CONNECTIONS} clients, the other systems wait for only one disk. "
             f"Ringfort's write buffer is reduced to {write_buffers(local)}, so that compaction counts.",
             table(["CPU time, µs", "`GET`", "`SET`", "Pipelined `SET`"], costs),
-            f"{origin([zoned, local])} [Benchmarks](docs/benchmarks.md) has the settings, larger clusters and data beyond memory.",
+            moves,
+            f"{origin([runs[name] for name in README_SECTIONS])} [Benchmarks](docs/benchmarks.md) has the settings, larger clusters and data beyond memory.",
         ]
     )
 
