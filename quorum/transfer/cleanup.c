@@ -2,6 +2,7 @@
 
 #include "quorum/env/env.h"
 #include "quorum/transfer/finish.h"
+#include "quorum/transfer/handoff.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"
@@ -23,7 +24,7 @@ static void step(struct transfer *transfer, struct transfers_in_flight *in_fligh
     uint16_t partition = transfer->partition;
 
     (void)in_flight;
-    if (!transfer_drop_records(transfer)) {
+    if (!transfer_drop_records(transfer) || handoff_rebuild_lost_join(transfers, partition)) {
         return;
     }
     transfer_end(transfer);

@@ -211,20 +211,31 @@ static void leaving_shrink(struct transfers *transfers, uint16_t partition,
  * becomes a full replica (one outside a joint epoch, or an old replica in one) only after it has
  * durably joined. So n4 has lost the joined data, and must be rebuilt.
  *
- * Return true in that situation. `before` is the list of replicas that this node knew until now,
- * and a store epoch above 0 shows that the node has lost data at some time. There is one exception:
- * a forced reconfiguration gives a partition without survivors to a single old replica, which is
- * meant to start empty. */
-static bool lost_handoff_state(const struct transfers *transfers, uint16_t partition,
-                               const struct replica_list *before)
+ * Return true if a vnode that has not joined is in that situation. A store epoch above 0 shows that
+ * the node has lost data at some time. There is one exception: a forced reconfiguration gives a
+ * partition without survivors to a single old replica, which is meant to start empty. */
+static bool lost_handoff_state(const struct transfers *transfers, uint16_t partition)
 {
     const struct env *env = transfers->env;
     unsigned old_count = env->replica_sets[partition].old.count;
     bool has_joined = old_count > 0 ? old_count > 1 && placement_is_old_replica(env, partition)
                                     : placement_is_new_replica(env, partition);
 
-    return store_epoch_of(transfers->epochs, env->options.self) > 0 && before->self < 0 &&
-           has_joined && !MUTANT(restored_replica_skips_transfer);
+    return store_epoch_of(transfers->epochs, env->options.self) > 0 && has_joined &&
+           !MUTANT(restored_replica_skips_transfer);
+}
+
+bool handoff_rebuild_lost_join(struct transfers *transfers, uint16_t partition)
+{
+    if (!lost_handoff_state(transfers, partition)) {
+        return false;
+    }
+    if (!rebuild_defers_data_loss(transfers, partition)) {
+        transfer_reset_vnode(transfers, partition);
+        transfer_begin(transfers, partition, &KIND_DATA_LOSS);
+        fill_begin_if_empty(transfers, partition);
+    }
+    return true;
 }
 
 /* Enter a new epoch of a partition, and let every module that depends on its replicas react. */
@@ -240,10 +251,8 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
                         before.self >= 0 && !vnode_is_in_cleanup(transfers->vnodes, index));
     transfer_on_new_replicas(transfers, index);
     quarantine_on_replicas(transfers->quarantine, index);
-    if (lost_handoff_state(transfers, index, &before)) {
-        transfer_reset_vnode(transfers, index);
-        transfer_begin(transfers, index, &KIND_DATA_LOSS);
-        fill_begin_if_empty(transfers, index);
+    if (before.self < 0 && !vnode_is_in_cleanup(transfers->vnodes, index)) {
+        (void)handoff_rebuild_lost_join(transfers, index);
     }
     vnodes_notify_replicas(transfers->vnodes, index);
     health_on_replicas(transfers->health, index);

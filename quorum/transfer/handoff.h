@@ -37,6 +37,11 @@ void handoff_correct_initial_replicas(struct transfers *transfers, uint16_t part
 /* Begin the vnode's next handoff step (join, drain or cleanup), unless it has a transfer
  * already. */
 void handoff_next(struct transfers *transfers, uint16_t partition);
+/* If the configuration shows that this node has joined the partition, but the store is older than
+ * that join, rebuild the vnode as after a data loss, and return true. The vnode must just have
+ * become a replica, or have dropped its records. A cleanup is replaced, so its drop must have
+ * ended: it would otherwise delete what the rebuild stores. */
+bool handoff_rebuild_lost_join(struct transfers *transfers, uint16_t partition);
 /* Repeat the confirmations to the drained members, which may have missed or forgotten them. */
 void handoff_confirm_drained(struct transfers *transfers, uint16_t partition);
 /* On a leaving member, record a replica's confirmation. The last one starts the cleanup. */
