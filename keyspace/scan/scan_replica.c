@@ -134,6 +134,26 @@ static enum refuse_reason check_partition(const struct key_scans *scans, uint16_
                : 0;
 }
 
+/* Return why this node cannot list one of the `requested` partitions from `position` to before
+ * `position_end`, and set `partition` to it. Return 0 if it can list them all. */
+static enum refuse_reason check_partitions(const struct key_scans *scans,
+                                           struct scan_partitions requested, uint64_t position,
+                                           uint64_t position_end, uint16_t *partition)
+{
+    uint32_t partitions = scans->env->options.partitions_count;
+    uint32_t last = slot_partition((uint16_t)((position_end - 1) >> 32), partitions);
+
+    for (uint32_t p = slot_partition((uint16_t)(position >> 32), partitions); p <= last; p++) {
+        enum refuse_reason reason =
+            includes(requested, (uint16_t)p) ? check_partition(scans, (uint16_t)p) : 0;
+        if (reason != 0) {
+            *partition = (uint16_t)p;
+            return reason;
+        }
+    }
+    return 0;
+}
+
 /* -- Empty partitions. */
 
 static uint64_t partition_end(const struct key_scans *scans, uint64_t position)
@@ -387,7 +407,8 @@ static void read_ahead(struct key_scans *scans, struct local_scan *scan)
 }
 
 /* Answer the waiting request from the listing, or else start a read for it. `last` is the stored
- * key at which a page ends inside its first position, or empty. */
+ * key at which a page ends inside its first position, or empty. The request is refused if a
+ * partition has left this node or is being rebuilt by now, because a drop may have emptied it. */
 static void respond(struct key_scans *scans, struct local_scan *scan, struct bytes last)
 {
     struct env *env = scans->env;
@@ -399,6 +420,14 @@ static void respond(struct key_scans *scans, struct local_scan *scan, struct byt
     if (!listing_take_page(&scan->listing, &scan->page, &env->step, &response)) {
         scan->records_max = page_records(scan);
         read_afresh(scans, scan, read_size(scans));
+        return;
+    }
+    struct message refusal = {.type = MESSAGE_SCAN_PAGE, .request = scan->request};
+    refusal.scan_page.reason = check_partitions(scans, scan->partitions, scan->page.position,
+                                                scan->page.position_end, &refusal.partition);
+    if (refusal.scan_page.reason != 0) {
+        deliver(scans, scan->from, &refusal, scan->revealed);
+        scan_free(scans, scan);
         return;
     }
     env->stats.scan_pages_read_ahead += !scan->page.is_fresh;
@@ -730,6 +759,17 @@ static void on_discard(void *context, struct bytes key, const struct object *cac
     note_write(context, key);
 }
 
+/* A drop or a fill replaces the records of a partition without a change of each. */
+static void on_rebuilt(void *context, uint16_t partition)
+{
+    struct key_scans *scans = context;
+
+    (void)partition;
+    LIST_FOR (link, &scans->kept) {
+        listing_on_flush(&CONTAINER_OF(link, struct local_scan, link)->listing);
+    }
+}
+
 void local_scans_init(struct key_scans *scans)
 {
     map_init(&scans->reads);
@@ -738,7 +778,8 @@ void local_scans_init(struct key_scans *scans)
     scans->empty_run_slots = EMPTY_RUN_SLOTS_MIN;
     vnodes_observe(scans->vnodes, (struct vnode_observer){.context = scans,
                                                           .on_change = on_change,
-                                                          .on_discard = on_discard});
+                                                          .on_discard = on_discard,
+                                                          .on_rebuilt = on_rebuilt});
 }
 
 void local_scans_release(struct key_scans *scans)
@@ -795,13 +836,10 @@ static enum refuse_reason check_range(struct key_scans *scans, uint16_t from,
         }
         return REFUSE_EPOCH;
     }
-    for (uint32_t p = first; p <= last; p++) {
-        *partition = (uint16_t)p;
-        enum refuse_reason reason =
-            includes(requested, *partition) ? check_partition(scans, *partition) : 0;
-        if (reason != 0) {
-            return reason;
-        }
+    enum refuse_reason reason = check_partitions(scans, requested, message->scan.position,
+                                                 message->scan.position_end, partition);
+    if (reason != 0) {
+        return reason;
     }
     *partition = (uint16_t)first;
     return key_scan_is_blocked(scans, message->scan.database, message->scan.position,
