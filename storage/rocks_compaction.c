@@ -428,8 +428,9 @@ enum err rocks_compaction_run_drop(struct storage *storage)
         return ERR_NOT_FOUND;
     }
     /* The compaction of a neighbour may have done the work. Under writes, another would not be
-     * free: a new file of level 0 spans all keys, and draws in the files below it. */
-    if (!rocks_dropped_has_entries(db, range)) {
+     * free: a new file of level 0 spans all keys, and draws in the files below it. A flush alone
+     * can remove all keys of the range too, but keeps its range deletion. */
+    if (range.follows_another && !rocks_dropped_has_entries(db, range)) {
         rocks_drops_on_compacted(rocks_drops_of(storage), range);
         return OK;
     }

@@ -227,6 +227,9 @@ void rocks_drops_on_compacted(struct rocks_drops *drops, struct rocks_dropped ra
 {
     pthread_mutex_lock(&drops->mutex);
     struct rocks_dropped *listed = find(drops, range.first, range.end);
+    for (size_t i = 0; i < drops->count; i++) {
+        drops->ranges[i].follows_another |= &drops->ranges[i] != listed;
+    }
     if (listed != NULL && listed->sequence == range.sequence) { /* It was not dropped again. */
         unlist(drops, listed);
     }

@@ -20,7 +20,8 @@
 /* A range of keys of STORAGE_DATA, by their first two bytes, that has a range deletion. */
 struct rocks_dropped {
     uint16_t first, end;
-    uint64_t sequence; /* Snapshots below this sequence number can still read the range. */
+    uint64_t sequence;    /* Snapshots below this sequence number can still read the range. */
+    bool follows_another; /* Another range has been compacted while this one was waiting. */
 };
 
 struct rocks_drops {

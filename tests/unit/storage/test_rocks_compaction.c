@@ -649,6 +649,63 @@ TEST(no_range_deletion_stays_wherever_the_keys_were)
     close_store();
 }
 
+/* The compactor begins with a flush, which keeps the range deletion and none of its keys. */
+TEST(no_range_deletion_stays_if_the_keys_were_only_in_memory)
+{
+    open_store();
+    put(STORAGE_DATA, 1, VALUE_SIZE);
+    put(STORAGE_DATA, 11, VALUE_SIZE);
+    ck_assert_int_eq(drop(0, 10, false), STORAGE_DROP_COMPACTING);
+    ck_assert_int_eq(drop(10, 20, false), STORAGE_DROP_COMPACTING);
+    ck_assert_int_eq(rocks_flush(storage), OK);
+    compact_drops();
+    ck_assert(!has_range_deletions());
+    close_store();
+}
+
+TEST(a_range_that_another_compaction_has_removed_is_not_compacted)
+{
+    open_store();
+    (void)fill(STORAGE_DATA, 0);
+    ck_assert_int_eq(drop(10, 20, false), STORAGE_DROP_COMPACTING);
+    ck_assert_int_eq(drop(20, 30, false), STORAGE_DROP_COMPACTING);
+    ck_assert_int_eq(rocks_compaction_run_drop(storage), OK);
+    put(STORAGE_DATA, 0, VALUE_SIZE);
+    put(STORAGE_DATA, KEYS - 1, VALUE_SIZE);
+    ck_assert_int_eq(rocks_flush(storage), OK);
+    uint64_t before = written_bytes();
+    compact_drops();
+    ck_assert_uint_eq(written_bytes(), before);
+    ck_assert_int_eq(drop(20, 30, true), STORAGE_DROP_CLEAR);
+    ck_assert(!has_range_deletions());
+    close_store();
+}
+
+static enum err load_key(unsigned slot)
+{
+    const struct storage_entry entry = {key_of(slot), BYTES_LITERAL("value")};
+    const struct storage_load part = {
+        .entries = &entry, .entries_count = 1, .is_first = true, .is_last = true};
+
+    return storage_load(storage, &part, &(bool){false});
+}
+
+/* A restart forgets the ranges that await their compaction. Loaded keys count as older than any
+ * range deletion, so they would be invisible. */
+TEST(a_load_under_a_range_deletion_is_refused)
+{
+    open_store();
+    put(STORAGE_DATA, 11, VALUE_SIZE);
+    ck_assert_int_eq(drop(10, 20, false), STORAGE_DROP_COMPACTING);
+    ck_assert_int_eq(load_key(15), ERR_IO);
+    ck_assert_int_eq(rocks_flush(storage), OK);
+    ck_assert_int_eq(load_key(15), ERR_IO);
+    compact_drops();
+    ck_assert_int_eq(load_key(15), OK);
+    ck_assert_uint_eq(count_keys(0, KEYS, 0), 1);
+    close_store();
+}
+
 TEST(a_snapshot_or_a_full_disk_postpones_the_compaction_of_a_drop)
 {
     open_store();
@@ -694,6 +751,9 @@ TEST(a_drop_frees_blob_files)
 
 UNIT_MAIN(a_drop_frees_its_range_and_rewrites_only_the_files_at_its_ends,
           no_range_deletion_stays_wherever_the_keys_were,
+          no_range_deletion_stays_if_the_keys_were_only_in_memory,
+          a_range_that_another_compaction_has_removed_is_not_compacted,
+          a_load_under_a_range_deletion_is_refused,
           a_snapshot_or_a_full_disk_postpones_the_compaction_of_a_drop, a_drop_frees_blob_files,
           a_changed_compression_type_of_a_blob_file_fails_only_its_reads,
           a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
