@@ -263,6 +263,7 @@ KILLED_BY = {
     "rebuild_waits_for_any_record": "a_rebuild_waits_only_for_its_own_records",
     "lost_keys_not_stored": "a_restarted_rebuild_waits_only_for_its_own_records",
     "transfer_trusts_disk": "a_transfer_beside_a_silently_lost_record",
+    "drop_forgets_undo": "a_dropped_partition_leaves_its_flush_complete",
     "fill_counts_early_refusal": "a_first_refusal_of_a_filling_replica_does_not_count",
     "fill_loads_unrecorded": "a_fill_waits_until_its_record_is_durable",
     "fill_survives_restart": "a_start_drops_an_unfinished_fill",
