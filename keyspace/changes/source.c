@@ -77,6 +77,7 @@ struct op change_source_operation(const struct env *env, enum op_kind kind, stru
                        .key = key,
                        .r = set->r < majority ? majority : 0,
                        .w = set->w < majority ? majority : 0,
+                       .needs_majority = true,
                        .timeout_ms = env->config->request_timeout_ms};
 }
 

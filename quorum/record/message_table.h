@@ -188,6 +188,7 @@ FIELDS_OF(op, accept_op(it),
     FIELD_STRUCT(22, rank, rank) /* Step 2: that of the new version. */
     FIELD_NUMBER(23, bool, wants_access)
     FIELD_NUMBER(24, uint32_t, omitted_size_min) /* A read omits a separate value of this size. */
+    FIELD_NUMBER(25, bool, needs_majority) /* A majority of each replica set replaces r and w. */
     FIELD_NUMBER(30, bool, regional) /* Only the replicas in the sender's region count. */)
 
 /* What a request has waited for, in microseconds. */

@@ -29,6 +29,10 @@ static struct sizes sizes_in(const struct replica_set *set, const struct options
     if (w != 0 && !below_n) {
         sizes.w = MIN(w, set->count);
     }
+    if (options->needs_majority) {
+        uint8_t majority = (uint8_t)(set->count / 2 + 1);
+        sizes = (struct sizes){MAX(sizes.r, majority), MAX(sizes.w, majority)};
+    }
     if (options->w_includes_r) {
         sizes.w = MAX(sizes.w, sizes.r);
     }

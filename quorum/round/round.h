@@ -96,9 +96,10 @@ struct round_options {
     struct arena *arena;
     struct bytes key;
     uint16_t partition;
-    uint8_t r, w;      /* 0: the defaults of each replica set. */
-    bool may_lower;    /* `r` and `w` apply even if they are below the defaults. */
-    bool w_includes_r; /* W is at least R in each replica set, for a write without a query. */
+    uint8_t r, w;        /* 0: the defaults of each replica set. */
+    bool may_lower;      /* `r` and `w` apply even if they are below the defaults. */
+    bool w_includes_r;   /* W is at least R in each replica set, for a write without a query. */
+    bool needs_majority; /* R and W are at least a majority in each replica set. */
     enum round_scope scope;
     uint16_t client_member; /* The node of the client. Only a scope with a region needs it. */
     /* The member that has forwarded the request, and the mask of the replicas for which it can be
