@@ -19,6 +19,7 @@ class Bystander(threading.Thread):
     """A thread that calls step() until the load stops. A step returns False if it has not exercised what the client is for."""
 
     database = 0
+    paged_keys = ()  # They are deleted at the end, so that the audit can look for leftover pages.
 
     def __init__(self, load):
         super().__init__(daemon=True)
@@ -35,6 +36,8 @@ class Bystander(threading.Thread):
             while not self.load.stopping.wait(PACE_S):
                 with self.lock:
                     self.steps += self.step() is not False
+            for key in self.paged_keys:
+                self.links[self.any_node()].call("DEL", key)
         except Exception as failure:
             self.failure = Failed(f"{self.number}: {failure!r}")
         finally:
@@ -153,12 +156,14 @@ class Eviction(Bystander):
 class LargeValues(Bystander):
     """Writes, edits, copies and reads strings of the sizes that are stored in blob files, separately or as pages."""
 
+    paged_keys = [f"large:{number}" for number in range(8)]
+
     def __init__(self, load):
         super().__init__(load)
         self.values = {}
 
     def step(self):
-        key, other = (f"large:{number}" for number in self.random.sample(range(8), 2))
+        key, other = self.random.sample(self.paged_keys, 2)
         value, dice = self.values.get(key), self.random.random()
         self.expect(value, "GET", key)
         if value is None or dice < 0.15:
@@ -178,6 +183,8 @@ class LargeValues(Bystander):
 
 class ConsumerGroup(Bystander):
     """Passes each entry of a stream to a blocked consumer at another node, which must get it exactly once."""
+
+    paged_keys = ["jobs"]
 
     def step(self):
         entry = f"{next(self.numbers)}-1".encode()

@@ -1,13 +1,19 @@
 """Upgrades a real release to this build, goes back, upgrades again and finalizes, for rolling.py.
 
-Besides the chaos workloads, the clients of bystanders.py run, and the backup and the consumers of changes of chaos/copies.py.
-Those tools change their version together with the first node.
+Besides the chaos workloads, the clients of bystanders.py run. There are two scripts:
+
+* `release` kills half of the nodes instead of stopping them, and has the backup and the consumers of changes of chaos/copies.py.
+  Those tools change their version together with the first node.
+* `defaults` follows the manual with the default options, and has enough data and latency for each way to write and to move a key.
 """
 
 import contextlib
+import itertools
+import random
 import re
 import signal
 import time
+import typing
 
 from chaos.client import ERRORS, OK, UNCERTAIN
 from chaos.copies import CANARIES
@@ -22,31 +28,44 @@ from tests.upgrade.finalize import check_logs, check_refused, expect, wait_ready
 from tests.upgrade.stored_data import call_all, figure
 
 COUNTED = 9  # A database in which OBJECT FREQ counts each use.
-# Excuse: The upgrade from a release runs with eight times the request timeout, so it does not notice a shorter stall.
-# The script is long, the audit reads every snapshot, and the machine may be busy.
+# Excuse: The upgrade with crashes, a backup and followers runs with eight times the request timeout, so it does not notice
+# a shorter stall. The script is long, and the audit reads every snapshot. The part `defaults` has the default timeout.
 SLOWDOWN = 8
+# These only say what is evicted, and how uses are counted.
 OPTIONS = {
     **bystanders.OPTIONS,
-    "request-timeout-ms": 1000 * SLOWDOWN,
     f"db.{COUNTED}.maxmemory-policy": "allkeys-lfu",
     "lfu-log-factor": 0,
     "lfu-decay-time": 0,
 }
 STEPS = 10
+# A SET is a commit only between distant nodes that are idle for half of the time.
+LINK_DELAY_MS, PACE_S = 1, 0.04
+STORED = 10  # The database of the keys that only move.
+STORED_KEYS, STORED_SIZE = 30000, 1000
+BATCH_KEYS = 100  # So many keys share a hash tag, which makes their partition large enough for a fill.
+
+
+class Outage(typing.NamedTuple):
+    node: int
+    begin_ns: int
+    end_ns: int
+    is_crash: bool
 
 
 def unexcused(rows, outages, causal_writes):
-    """Yield the failed requests of one client that no outage of their node explains. An outage is (node, begin, end)."""
+    """Yield the failed requests of one client that no outage explains."""
     last_used = {}
     for invoked, answered, node, _, outcome in rows:
         # A client notices a closed connection only with its next request.
         since = invoked if invoked in ERRORS else last_used.get(node, invoked)
         last_used[node] = invoked
-        # Excuse: While a node restarts, its own clients may get errors, and a causal write through any node may end
-        # with `-UNCERTAIN`.
+        # Excuse: While a node restarts, its own clients may get errors. If it was killed, a causal write through any
+        # node may end with `-UNCERTAIN`.
         is_excepted = outcome == UNCERTAIN and invoked in causal_writes  # By guarantee 18.
         if outcome != OK and not any(
-            (down == node or is_excepted) and since <= end and begin <= answered for down, begin, end in outages
+            (down == node or is_excepted and is_crash) and since <= end and begin <= answered
+            for down, begin, end, is_crash in outages
         ):
             yield invoked, node, outcome
 
@@ -102,14 +121,14 @@ def check_new_user(node, nodes, name):
 
 
 class Operator:
-    """Changes the nodes of a cluster under load, and appends their outages to a list."""
+    """Changes the nodes of a cluster under load, and appends their outages to a list. A rolling restart uses `stops` in turn."""
 
-    def __init__(self, chaos, replace_program, outages):
-        self.chaos, self.replace_program, self.outages = chaos, replace_program, outages
+    def __init__(self, chaos, replace_program, outages, stops):
+        self.chaos, self.replace_program, self.outages, self.stops = chaos, replace_program, outages, stops
         self.clients = bystanders.Bystanders(chaos.load, chaos.cluster.members())
 
-    def admit(self, node, down_since_ns):
-        self.outages.append((node.index, down_since_ns, time.monotonic_ns()))
+    def admit(self, node, down_since_ns, is_crash=False):
+        self.outages.append(Outage(node.index, down_since_ns, time.monotonic_ns(), is_crash))
         self.clients.connect(node)
         check_uses(node, f"used-{len(self.outages)}")
         check_new_user(node, self.chaos.cluster.members(), f"user-{len(self.outages)}")
@@ -126,32 +145,46 @@ class Operator:
             stop(index)
             self.clients.wait_steps(STEPS)
 
-        self.replace_program(chaos, index, program, action, take_down, lambda *_: self.admit(node, stopped_ns))
-        if index == 0:
+        def admit(*_):
+            self.admit(node, stopped_ns, is_crash=stop != chaos.terminate)
+
+        self.replace_program(chaos, index, program, action, take_down, admit)
+        if index == 0 and chaos.copies:
             for tool in chaos.copies.tools():
                 chaos.kill_tool(tool, chaos.random.choice((signal.SIGTERM, signal.SIGKILL)))
             wait_until(lambda: not any(tool.is_killed for tool in chaos.copies.tools()), "the tools are restarted", 300)
             chaos.wait_increments(1)
 
     def roll(self, indexes, program, action):
-        """After a crash, each version must also recover from the other's write-ahead log."""
-        for step, index in enumerate(indexes):
-            self.restart(index, program, action, self.chaos.kill if step % 2 else self.chaos.terminate)
+        for index, stop in zip(indexes, itertools.cycle(self.stops)):
+            self.restart(index, program, action, stop)
 
     def join(self, node, program):
         node.binary = program
         with self.chaos.phase(f"{node.name} joins", self.chaos.everyone):
             self.chaos.join(node.index)
-            self.chaos.cluster.wait_whole(120)
+            self.chaos.cluster.wait_whole(300)
             wait_ready(self.chaos.cluster)
             self.admit(node, 0)
+
+    def finalize(self, program, level):
+        """Adopt the highest feature level, and return it. The cluster must still have `level`."""
+        first = self.chaos.nodes[0]
+        supported = figure(first, "feature_level_supported")
+        with self.chaos.phase("the upgrade is finalized", self.chaos.everyone):
+            check_equal(figure(first, "feature_level"), level, "the feature level before it is finalized")
+            expect(program, first, ("finalize-upgrade",), 0, f"has feature level {supported}")
+            self.clients.wait_steps(5 * STEPS)
+        return supported
 
 
 def release_script(old, new, replace_program, outages):
     def upgrade_return_and_finalize(chaos):
         """Upgrade each node, add a fourth, downgrade each, upgrade each again, and finalize."""
         chaos.calm("all nodes run the older program")
-        operator, first, order = Operator(chaos, replace_program, outages), chaos.nodes[0], chaos.pick(3)
+        # After a crash, each version must also recover from the other's write-ahead log.
+        operator = Operator(chaos, replace_program, outages, (chaos.terminate, chaos.kill))
+        first, order = chaos.nodes[0], chaos.pick(3)
         level = figure(first, "feature_level")
         operator.clients.wait_steps(STEPS)
         chaos.wait_increments(1)
@@ -166,12 +199,7 @@ def release_script(old, new, replace_program, outages):
         operator.join(chaos.nodes[3], new)
         operator.roll(chaos.pick(4), old, "downgraded")
         operator.roll(chaos.pick(4), new, "upgraded again")
-
-        supported = figure(first, "feature_level_supported")
-        with chaos.phase("the upgrade is finalized", chaos.everyone):
-            check_equal(figure(first, "feature_level"), level, "the feature level before it is finalized")
-            expect(new, first, ("finalize-upgrade",), 0, f"has feature level {supported}")
-            operator.clients.wait_steps(5 * STEPS)
+        supported = operator.finalize(new, level)
 
         def kill_and_try_to_go_back(index):
             chaos.kill(index)
@@ -186,12 +214,90 @@ def release_script(old, new, replace_program, outages):
     return Script("release", upgrade_return_and_finalize, 3, ("kill", "members", "copies"), None, 1)
 
 
-def test(old, new, checker, replace_program, run_under_load):
+def test_release(old, new, checker, replace_program, run_under_load):
     outages = []
     script = release_script(old, new, replace_program, outages)
-    with own_cluster(old, 3, script.needs, OPTIONS, checker, script.spares) as cluster:
+    options = {**OPTIONS, "request-timeout-ms": 1000 * SLOWDOWN}
+    with own_cluster(old, 3, script.needs, options, checker, script.spares) as cluster:
         cluster.binary = new  # It reads the backup, and runs the cluster into which that is restored.
         run = run_under_load(script, cluster, new, SLOWDOWN)
         check_errors(run, outages)
         check_no_resets(run.chaos.copies, cluster)
+        check_logs(cluster)
+
+
+def stored_batches():
+    """Yield the keys that only move, with their values, for one hash tag at a time."""
+    for first in range(0, STORED_KEYS, BATCH_KEYS):
+        rng = random.Random(first)
+        yield {f"{{{first}}}{number}": rng.randbytes(STORED_SIZE) for number in range(BATCH_KEYS)}
+
+
+def store_keys(node):
+    with contextlib.closing(node.link(60)) as link:
+        link.call("SELECT", STORED)
+        for batch in stored_batches():
+            check_equal(set(link.pipeline([("SET", *pair) for pair in batch.items()])), {"OK"}, "the replies to SET")
+
+
+def check_stored_keys(node):
+    """Read from all replicas. None may need a repair, which would hide a key that a move has lost."""
+    repairs = figure(node, "read_repair_started")
+    with contextlib.closing(node.link(60)) as link:
+        link.call("SELECT", STORED)
+        check_equal(link.call("DBSIZE"), STORED_KEYS, "the number of stored keys")
+        for batch in stored_batches():
+            values = link.pipeline([("RF.WITH", "R", 3, "GET", key) for key in batch])
+            check_equal([key for key, value in zip(batch, values) if value != batch[key]], [], "the changed keys")
+    check_equal(figure(node, "read_repair_started"), repairs, "the read repairs")
+
+
+def check_write_paths(node, older):
+    """A SET through `node` must work as a quorum write and as a commit, with each of the nodes `older` as its coordinator."""
+    unseen = {f"{message} to {other.name}" for other in older for message in ("FORWARD", "TXN_FORWARD")}
+    numbers = itertools.count()
+
+    def write():
+        key = f"path:{next(numbers)}"
+        for options in (), ("TIMEOUT", 2000):  # With a timeout of its own, a SET is never a commit.
+            reply, trace = link.call("RF.WITH", "TRACE", *options, "SET", key, len(options))
+            check_equal([reply, link.call("GET", key)], ["OK", b"%d" % len(options)], f"SET and GET of {key}")
+            unseen.difference_update(re.findall(r"\w+ to \w+", str(trace)))
+        return not unseen
+
+    with contextlib.closing(node.link(60)) as link:
+        wait_until(write, lambda: f"a SET through {node.name} sends {sorted(unseen)}", 120)
+
+
+def defaults_script(old, new, replace_program, outages):
+    def follow_the_manual(chaos):
+        """Upgrade each node, with a join after the first. Downgrade each, upgrade each again, finalize, and add a fifth."""
+        chaos.calm("all nodes run the older program")
+        operator = Operator(chaos, replace_program, outages, (chaos.terminate,))
+        founders, (fourth, fifth) = [chaos.nodes[index] for index in chaos.pick(3)], chaos.nodes[3:]
+        level = figure(founders[0], "feature_level")
+        operator.roll([founders[0].index], new, "upgraded")
+        operator.join(fourth, new)
+        for node in founders:
+            check(figure(node, "cleanup_keys_deleted") > 0, f"{node.name} has given up partitions")
+        check_write_paths(fourth, founders[1:])
+        operator.roll([node.index for node in founders[1:]], new, "upgraded")
+        operator.roll(chaos.pick(4), old, "downgraded")
+        operator.roll(chaos.pick(4), new, "upgraded again")
+        operator.finalize(new, level)
+        operator.join(fifth, new)
+        check(figure(fifth, "fills_completed") > 0, f"{fifth.name} has got partitions as sorted files")
+
+    return Script("defaults", follow_the_manual, 3, ("kill", "members", "proxy"), None, 2)
+
+
+def test_defaults(old, new, checker, replace_program, run_under_load):
+    outages = []
+    script = defaults_script(old, new, replace_program, outages)
+    with own_cluster(old, 3, script.needs, OPTIONS, checker, script.spares) as cluster:
+        store_keys(cluster.nodes[0])
+        for link in cluster.proxy.links:
+            cluster.proxy.set_usual(link, {"delay_ms": LINK_DELAY_MS})
+        check_errors(run_under_load(script, cluster, new, pace_s=PACE_S), outages)
+        check_stored_keys(cluster.nodes[-1])
         check_logs(cluster)

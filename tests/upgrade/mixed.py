@@ -7,14 +7,15 @@ import tempfile
 from chaos.runner import own_cluster
 from chaos.scripts import Script
 from chaos.support.checks import check, check_equal
-from chaos.support.waiting import wait_until
+from chaos.support.waiting import POLL_MAX_S, wait_until
 from tests.upgrade.finalize import expect, wait_ready
 from tests.upgrade.programs import version_of
-from tests.upgrade.stored_data import call_all
+from tests.upgrade.stored_data import call_all, figure
 
 # Excuse: The mixed cluster runs with four times the request timeout, because the machine may be busy.
 SLOWDOWN = 4
 OPTIONS = {"partitions": 32, "request-timeout-ms": 1000 * SLOWDOWN}
+CLEANUP_SYNC_S = 0.4
 # Release 2.1 does not know the first setting, and ignores the second.
 SETTINGS = {"redis-version": "7.2.4", "stream-node-max-bytes": "8192"}
 
@@ -63,6 +64,23 @@ def change_bit(chaos, node, values):
     chaos.calm()
 
 
+def go_back_during_cleanup(chaos, node, spare, old):
+    """Kill `node` while it deletes the partitions that `spare` has taken, and let the older program finish that.
+
+    This build first stores that a partition is empty, and deletes its records after the sync. A slow sync keeps it in between."""
+    with chaos.phase(f"{node.name} is killed during its cleanup, and downgraded", chaos.others(node.index)):
+        chaos.slow_disk(node.index, CLEANUP_SYNC_S)
+        deleted = figure(node, "cleanup_keys_deleted")
+        chaos.join(spare.index)
+        wait_until(lambda: figure(node, "cleanup_keys_deleted") > deleted, f"{node.name} begins its cleanup", 120)
+        chaos.stay(CLEANUP_SYNC_S - POLL_MAX_S)  # The previous sync has ended, and the next one has not.
+        chaos.kill(node.index)
+        node.binary = old
+    chaos.calm()
+    check(figure(node, "cleanup_keys_deleted") > 0, f"the older program has deleted what {node.name} had left")
+    expect(old, node, ("repair",), 0)
+
+
 def mixed_script(old, new, replace_program):
     def operate_both_versions(chaos):
         """Use subcommands, settings, a hung disk, a new address, changed bits, joins and a leave in a mixed cluster."""
@@ -89,15 +107,15 @@ def mixed_script(old, new, replace_program):
         call_all(changing, [("CONFIG", "SET", "slowlog-max-len", 200)])
         change_bit(chaos, newer, values.values())
 
-        for spare, program in zip(chaos.nodes[3:], (old, new)):
-            spare.binary = program
-            with chaos.phase(f"{spare.name} joins with {version_of(program)}", chaos.everyone):
-                chaos.join(spare.index)
-            chaos.calm()
+        older_spare, newer_spare = chaos.nodes[3:]
+        with chaos.phase(f"{older_spare.name} joins with {version_of(old)}", chaos.everyone):
+            chaos.join(older_spare.index)
+        chaos.calm()
+        newer_spare.binary = new
+        go_back_during_cleanup(chaos, newer, newer_spare, old)
         with chaos.phase(f"{older.name} leaves", chaos.others(older.index)):
             chaos.leave(older.index)
         chaos.calm()
-        restart(newer, old, "downgraded with its rebuilt store")
         restart(changing, new, "upgraded again")
         check(call_all(newer, [("MGET", *values)])[0] == list(values.values()), "the damaged values are intact")
         for name, value in SETTINGS.items():

@@ -1,7 +1,7 @@
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
-The part `release` goes from the older version to this build (from_release.py). `mixed` stays between the two during faults (mixed.py), and
-`crashes` goes back after power failures (tests/crash/going_back.py). The others go to this build with newer.patch. That adds
+The parts `release` and `defaults` go from the older version to this build (from_release.py). `mixed` stays between the two during faults
+(mixed.py), and `crashes` goes back after power failures (tests/crash/going_back.py). The others go to this build with newer.patch. That adds
 fields to messages and records, for the part `extensions`, and a data type, whose feature level the part `finalize` adopts (finalize.py).
 """
 
@@ -24,7 +24,7 @@ from tests.upgrade import finalize, from_release, mixed
 from tests.upgrade.programs import built, earlier_releases, version_of
 
 NODES = 3
-PARTS = ("release", "mixed", "crashes", "extensions", "finalize")
+PARTS = ("release", "defaults", "mixed", "crashes", "extensions", "finalize")
 QUICK_PACE_S = 0.1
 KEPT_KEYS = [f"kept-{number}" for number in range(10)]
 
@@ -33,12 +33,14 @@ def arguments():
     parser = argparse.ArgumentParser(prog="./dev upgrade", description=__doc__)
     for program in ("ringfort", "newer", "checker", "store_dump"):
         parser.add_argument(program, type=os.path.realpath, help=argparse.SUPPRESS)
-    parser.add_argument(
+    older = parser.add_mutually_exclusive_group()
+    older.add_argument(
         "--from",
         dest="old",
         metavar="RELEASE|COMMIT|PROGRAM",
         help="the older version, such as 2.0 (default: the latest earlier release)",
     )
+    older.add_argument("--skip-release", action="store_true", help="begin with the release before the latest")
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="run only these parts")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="repeat an earlier run's choices")
     parser.add_argument(
@@ -53,7 +55,7 @@ def older_program(given):
     """Return the program to upgrade from, and the arguments that select it."""
     if given.old is None and given.quick:
         return given.ringfort, "--quick "
-    old = given.old or earlier_releases()[-1]
+    old = given.old or earlier_releases()[-2 if given.skip_release else -1]
     return os.path.realpath(old if os.path.isfile(old) else built(old)[1]), f"--from {old} "
 
 
@@ -126,7 +128,7 @@ def check_stores(cluster, store_dump):
 
 
 def test_rolling(given, old, again):
-    def run_under_load(script, cluster, new=given.newer, slowdown=1):
+    def run_under_load(script, cluster, new=given.newer, slowdown=1, pace_s=PACE_S):
         result = run_script(
             script,
             cluster,
@@ -136,7 +138,7 @@ def test_rolling(given, old, again):
             f"from {old} ({version_of(old)}) to {new}",
             f"{again} --only {script.name}",
             collections=not given.quick,
-            pace_s=QUICK_PACE_S if given.quick else PACE_S,
+            pace_s=QUICK_PACE_S if given.quick else pace_s,
             slowdown=slowdown,
         )
         print("\n".join(result.lines()), flush=True)
@@ -146,7 +148,9 @@ def test_rolling(given, old, again):
 
     options = {"partitions": 16, "cache-bytes": "16mb"} if given.quick else {}
     if "release" in given.only and not given.quick:
-        from_release.test(old, given.ringfort, given.checker, replace_program, run_under_load)
+        from_release.test_release(old, given.ringfort, given.checker, replace_program, run_under_load)
+    if "defaults" in given.only and not given.quick:
+        from_release.test_defaults(old, given.ringfort, given.checker, replace_program, run_under_load)
     if "mixed" in given.only and not given.quick:
         mixed.test(old, given.ringfort, given.checker, replace_program, run_under_load)
     if "crashes" in given.only and not given.quick:
