@@ -92,6 +92,9 @@ def arguments():
     parser.add_argument(
         "--slow-machine", action="store_true", help="allow requests to time out at nodes that have no fault"
     )
+    parser.add_argument(
+        "--real-devices", action="store_true", help="do not run a script with hang-disk unless real devices can hang"
+    )
     users = parser.add_argument_group("testing an existing cluster (see docs/operating/chaos-testing.md)")
     users.add_argument("--nodes", metavar="HOST:PORT,...", help="standalone-mode client addresses of all nodes")
     users.add_argument("--pids", metavar="PID,...", help="process ids of the nodes, in the order of --nodes")
@@ -191,8 +194,10 @@ def check_options(given, plan=None, regions=None):
             mistakes[plan.option_lines[key]] = objection
         for key in named or [key]:
             options.pop(key, None)
-    if plan and plan.workloads and {**level, **options}.get("consistency") == "quorum":
-        mistakes[plan.workload_line] = "`workload` needs transactions, so it cannot run at the level `quorum`"
+    if plan and plan.workload_line and {**level, **options}.get("consistency") == "quorum":
+        mistakes[
+            plan.workload_line
+        ] = "`workload` and `data` need transactions, so they cannot run at the level `quorum`"
     return level, mistakes
 
 
@@ -416,6 +421,15 @@ def run_on_existing(given, name, script, seed, cluster):
     return run
 
 
+def describe_disks(given, cluster):
+    """Return the words for the disks that `hang-disk` gets. Raise CannotBuild if they do not satisfy --real-devices."""
+    if all(node.disk.device for node in cluster.nodes):
+        return ", real devices"
+    if given.real_devices:
+        raise CannotBuild("--real-devices needs root, loop devices and mkfs.ext4, and no device could be mounted")
+    return ", simulated disks"
+
+
 def run_one(given, name, seed, existing):
     script = load(given, name, seed)
     script.needs |= {"copies"} if given.copies else set()
@@ -433,12 +447,15 @@ def run_one(given, name, seed, existing):
     again += (
         "".join(f" --option {shlex.quote(option)}" for option in given.option)
         + " --copies" * given.copies
+        + " --real-devices" * given.real_devices
         + f" {shlex.quote(name)}"
     )
     how = f"{size} nodes (new cluster)" + "".join(f", {key} {value}" for key, value in options.items())
     with own_cluster(
         given.ringfort, size, script.needs, options, given.checker, script.spares, script.regions, script.plan
     ) as cluster:
+        if cluster.wants_devices:
+            how += describe_disks(given, cluster)
         run = run_under_load(given, script, cluster, seed, how, again)
         print_report(given, run)
         return run

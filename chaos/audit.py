@@ -146,6 +146,18 @@ def replies_of(node, commands):
     return [reply for _, _, reply in read_all(node, commands)]
 
 
+def write_all(node, commands):
+    """Send writes that are safe to repeat, until all have succeeded. A bulk load can overload a small machine."""
+    with contextlib.closing(node.link(CONVERGE_S)) as link:
+        for i in range(0, len(commands), BATCH):
+            left, deadline = commands[i : i + BATCH], time.monotonic() + CONVERGE_S
+            while failed := [pair for pair in zip(left, link.pipeline(left)) if outcome_of(pair[1]) != OK]:
+                if time.monotonic() > deadline:
+                    raise Failed(f"the first data cannot be written through {node.name}: {failed[0][1]}")
+                left = [command for command, _ in failed]
+                time.sleep(0.1)
+
+
 def read_finally(load, node, commands, terms=STRICT):
     """Like read_all(), but also add the reads to the history of `load`."""
     answers = read_all(node, [(*terms.prefix, *command) for command in commands])
@@ -415,6 +427,9 @@ class Audit:
                 [session for session in load.sessions if session not in regional],
                 self.finding("while only one node or zone failed, the other nodes gave no error", SERVICE),
             )
+        for service in load.services:
+            self.findings += [service.recovery] if service.recovery else []
+            self.findings += service.audit_run(chaos, self.is_timed)
         self.check_data(nodes, chaos.cluster.directory)
         self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)", SERVICE))
         if chaos.copies:
@@ -463,7 +478,7 @@ class Audit:
         if load.transactions:
             self.check_transactions(load.transactions, nodes)
         for service in load.services:
-            self.findings.append(service.finding)
+            self.findings += [service.finding] if service.finding else []
             service.audit(functools.partial(replies_of, nodes[-1]))
         if load.collections:
             self.check_collections(load.collections, nodes)
@@ -546,6 +561,7 @@ class Audit:
             if client.sequence.sent and not client.sequence.unknown:
                 keys.append(client.sequence.key)
         keys += [counter.key for counter in self.load.counters if not counter.unknown]
+        keys += [key for service in self.load.services for key in service.certain_keys()]
         return keys + [key for key, unknown in self.load.causal.unknown.items() if not unknown]
 
     def all_keys(self):

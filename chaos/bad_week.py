@@ -9,7 +9,8 @@ import random
 
 DESCRIPTION = "Grow a cluster in three zones, and play eight troubles under load, first alone and then in pairs."
 # In the order of the week, which is also the order within a pair.
-TROUBLES = ("burst", "hung_disk", "full_disk", "changed_bit", "cut_link", "new_addresses", "lost_node", "restarts")
+TROUBLES = ("burst", "hung_disk", "full_disk", "changed_bit", "cut_link", "lost_node", "new_addresses", "restarts")
+DATA = "64mb"  # About 150 of the 1024 partitions then move by a fill, and the others are merged.
 ROUNDS = len(TROUBLES) - 1
 
 
@@ -31,11 +32,18 @@ class Week:
         self.zones = {f"n{index + 1}": "abc"[index % 3] for index in range(6)}  # Also of former members.
         self.members = list(self.zones)
         self.founder = self.members.pop(self.random.randrange(3))
+        self.troubles = []  # Those that are being played.
         self.bad_disks = []  # These nodes cannot be restarted before the next `heal`.
+        self.rebuilding = []  # These nodes must have been filled again by the end of the next `heal`.
         self.has_failure = False  # The restart check may refuse until the next `heal`.
 
     def grow(self):
-        yield from ("wait", "join n4 n5 n6", "heal", f"leave {self.founder}", "heal", "expect no alerts")
+        """A sender or a receiver dies during the join, and a link of the receiver is cut during the leave."""
+        heir = next(member for member in self.members if self.zones[member] == self.zones[self.founder])
+        yield from ("wait", "join n4 n5 n6", "expect fills n4 n5 n6")
+        yield from (f"kill {self.random.choice(list(self.zones))}", "wait 2", "heal", "expect drops n1 n2 n3")
+        yield from (f"leave {self.founder}", f"expect fills {heir}", *self.cut_link(heir))
+        yield from self.heal()
 
     def burst(self, _):
         yield from ("burst all", "expect all available", "wait")
@@ -52,9 +60,15 @@ class Week:
         yield from (f"{fault} {node}", f"expect alert {alert} {node}", f"expect {node} readable", "wait")
 
     def changed_bit(self, node):
-        """Nobody runs `ringfort repair`. The node finds the damage in a compaction at the latest."""
+        """Nobody runs `ringfort repair`. The node finds the damage in a compaction at the latest.
+
+        The next trouble strikes during the rebuild. But the rebuild may wait for a bad disk, and the restart check must
+        already refuse before it."""
         self.has_failure = True
+        self.rebuilding.append(node)
         yield from (f"flip-bit {node}", "wait", f"compact {node}")
+        if not self.bad_disks and "restarts" not in self.troubles:
+            yield f"expect fills {node}"
 
     def cut_link(self, node):
         self.has_failure = True
@@ -75,7 +89,8 @@ class Week:
         new = f"n{len(self.zones) + 1}"
         self.zones[new] = self.zones[node]
         self.members[self.members.index(node)] = new
-        yield from (f"kill {node}", f"expect alert member_down {node}", f"replace {node} {new}", "wait 2")
+        yield from (f"kill {node}", f"expect alert member_down {node}")
+        yield from (f"replace {node} {new}", "wait 2", f"expect fills {new}")
 
     def restarts(self, _):
         yield "wait 3"  # The restart check may need this long to learn of a fault.
@@ -87,15 +102,20 @@ class Week:
 
     def play(self, troubles):
         """Yield the lines of one trouble or of a pair, and those that end it."""
+        self.troubles = troubles
         groups = itertools.permutations(self.members, len(troubles))
         nodes = self.random.choice([group for group in groups if len({self.zones[node] for node in group}) == 1])
         for trouble, node in zip(troubles, nodes):
             yield from getattr(self, trouble)(node)
-        yield from ("heal", "expect no alerts")
-        self.bad_disks, self.has_failure = [], False
+        yield from self.heal()
+
+    def heal(self):
+        yield from ("heal", *(f"expect fills {node}" for node in self.rebuilding), "expect healthy")
+        self.bad_disks, self.rebuilding, self.has_failure = [], [], False
 
     def settings(self):
-        yield from (f"# {DESCRIPTION}", "nodes 3", "workload jobs cache hot-keys")
+        yield from (f"# {DESCRIPTION}", "nodes 3", f"data {DATA}")
+        yield "workload jobs cache hot-keys shared-connections abandon monitor"
         for zone in "abc":
             yield f"zone {zone} " + " ".join(node for node in self.zones if self.zones[node] == zone)
         yield from ("always slow-disk all 10ms", "always delay a / b / c 1ms")

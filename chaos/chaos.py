@@ -26,6 +26,7 @@ WHOLE_S = 60  # Time limit for the cluster to become healthy and finish handoff 
 # Time for failure detection (peer-alive-ms plus one request) before progress is required.
 GRACE_S = 1.8
 PROGRESS_S = 10  # A phase is extended up to this long to wait for progress on a busy machine.
+RECOVERY_S = 30  # Time limit for the workloads to recover once the cluster is healthy.
 DISK_ALERTS = ("disk_hung", "disk_full", "corruption")
 
 
@@ -95,6 +96,7 @@ class Chaos:
         self.expectations = []  # Those that a script file has stated (player.py).
         self.application = None  # The commands of --run and --check (application.py).
         self.gateway = None  # The proxy of the clients (gateway.py).
+        self.counters = None  # The samples of the nodes' counters (counters.py).
         self.progress = None  # Prints the phases as they happen (progress.py).
         self.has_application = False  # The cluster also holds the keys of the user's application.
         PROVOKED_REFUSALS.clear()
@@ -227,6 +229,20 @@ class Chaos:
             steps=steps,
         ) as phase:
             phase.is_calm = True  # It keeps the faults, because a node may not yet have noticed their end.
+        for service in self.load.services:
+            if service.recovery:
+                self._await_recovery(service, phase)
+
+    def _await_recovery(self, service, phase):
+        """Extend a calm phase until the faults have no aftereffects on a workload, or else record those."""
+        members = self.cluster.members()
+        deadline = time.monotonic() + RECOVERY_S
+        while (left := list(service.aftereffects(members, phase.begin))) and time.monotonic() < deadline:
+            self.stay(0.2)
+        phase.end = time.monotonic_ns()
+        service.recovery.looked += len(members)
+        for message in left:
+            service.recovery.object(f"{RECOVERY_S} s into phase {len(self.phases)}, '{phase.description}', {message}")
 
     # --- faults
 
@@ -337,7 +353,8 @@ class Chaos:
         self._disk(index, f"takes {1000 * seconds:g} ms for a sync").set_delay(seconds)
 
     def hang_disk(self, index):
-        self._disk(index, "hangs").hang()
+        how = "its device completes no write" if self.nodes[index].disk.device else "only syncs block"
+        self._disk(index, f"hangs ({how})").hang()
 
     def fill_disk(self, index):
         PROVOKED_REFUSALS.add("MISCONF")
@@ -369,11 +386,11 @@ class Chaos:
             output = self._run_until_done(node, "compact")
         self.say(f"ringfort compact on {node.name}: {' '.join(output.split())[-300:]}")
 
-    def alerts(self, index):
-        """Return the alerts that `ringfort status` shows for a node, or None if it does not answer."""
+    def status(self, index):
+        """Return what `ringfort status --json` shows for a node, or None if it does not answer."""
         output, _ = self._start_command(self.nodes[index], "status", "--json").communicate(timeout=WHOLE_S)
         try:
-            return json.JSONDecoder().raw_decode(output, output.index("{"))[0]["alerts"]
+            return json.JSONDecoder().raw_decode(output, output.index("{"))[0]
         except ValueError:
             return None
 

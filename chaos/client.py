@@ -168,12 +168,16 @@ class Session:
             except OSError:
                 link.close()
                 outcome = UNCERTAIN
+        self.record(node, is_write, commands, invoked, outcome, reply)
+        return outcome, reply, invoked
+
+    def record(self, node, is_write, commands, invoked, outcome, reply):
+        """Record a request that has just ended."""
         self.answered = time.monotonic_ns()
         self.rows.append((invoked, self.answered, node, is_write, outcome))
         self.operations.append(operation_of(invoked, self.answered, self.nodes[node], outcome, commands, reply))
         if isinstance(reply, Error):
             ERRORS[invoked] = f"{text_of(commands[0][:4])[:80]}: {reply}"
-        return outcome, reply, invoked
 
     def reword(self, **texts):
         """Replace the `command` or the `reply` that the report shows for the last request."""

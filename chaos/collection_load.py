@@ -59,6 +59,7 @@ class CollectionClient(threading.Thread):
         try:
             while not self.load.stopping.wait(self.pace_s * self.load.slowdown):
                 self.step()
+            self.finish()
         except Exception as failure:
             self.failure = Failed(f"{type(self).__name__} {self.number}: {failure!r}")
         finally:
@@ -66,6 +67,9 @@ class CollectionClient(threading.Thread):
 
     def step(self):
         raise NotImplementedError
+
+    def finish(self):
+        """Give an outcome to the requests that the steps have left in flight."""
 
     def send(self, *commands):
         """Send one command alone, or several in MULTI. Return (outcome, replies, invoked ns)."""

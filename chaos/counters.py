@@ -1,4 +1,4 @@
-"""Samples the nodes' counters of hints and repairs during a run, so that the report can give them per phase.
+"""Samples the nodes' counters of hints, repairs and moves during a run, so that the report can give them per phase.
 
 Each node has its own thread, so a node that hangs delays only its own samples. The counters of a node start at zero
 when it restarts. What it counted between its last sample and a kill is lost.
@@ -22,6 +22,8 @@ FIELDS = {
     "hints_delivered": "hints_delivered",
     "read_repairs": "read_repair_started",
     "anti_entropy_keys": "anti_entropy_keys_sent",
+    "fills": "fills_completed",
+    "keys_dropped": "cleanup_keys_deleted",
     "keys_evicted": "keys_evicted",
     "flushalls": "cmdstat_flushall",
 }
@@ -32,12 +34,10 @@ Sample = collections.namedtuple("Sample", "time process counts")
 
 def read_info(link, sections):
     """Return the fields of these sections of INFO. Raise OSError if the node does not answer, or refuses."""
-    info = {}
-    for reply in link.pipeline([("INFO", section) for section in sections]):
-        if isinstance(reply, Error):
-            raise ConnectionError(reply)
-        info.update(line.split(":", 1) for line in reply.decode().splitlines() if ":" in line)
-    return info
+    reply = link.call("INFO", *sections)
+    if isinstance(reply, Error):
+        raise ConnectionError(reply)
+    return dict(line.split(":", 1) for line in reply.decode().splitlines() if ":" in line)
 
 
 def counts_between(samples, begin, end):

@@ -11,11 +11,12 @@ import itertools
 import re
 
 from chaos.lab import CLIENTS
-from chaos.services import WORKLOADS
+from chaos.workload import WORKLOADS
 
 NODES_MAX = 9
 STEPS_MAX = 100_000
 NESTING_MAX = 10
+DATA_SIZE_MAX = 4 << 30
 REPLICAS = 3  # The default of the option n, and the most replicas that a region gets.
 
 # The form and the meaning of each line, by its first word.
@@ -24,7 +25,8 @@ SETTINGS = {
     "region": ("region NAME NODES", "Put nodes into a region. Regions are 30 ms apart, and have up to 3 replicas."),
     "zone": ("zone NAME NODES", "Put nodes into a zone. The replicas of a key are spread over the zones."),
     "option": ("option KEY VALUE", "Set a server option on all nodes."),
-    "workload": ("workload jobs|cache|hot-keys ...", "Add clients that run and check these workloads."),
+    "workload": (f"workload {'|'.join(WORKLOADS)} ...", "Add clients that run and check these workloads."),
+    "data": ("data SIZE", "Load this much data before the first step, such as 100mb, and check all of it at the end."),
     "always": ("always delay|limit|slow-disk ...", "Keep this condition for the whole run, even after `heal`."),
 }
 STEPS = {
@@ -73,7 +75,7 @@ STEPS = {
     ),
     "expect": (
         "expect NODES available|readable|writable|unavailable|unwritable, expect quorums, "
-        "expect alert KIND NODES, or expect no alerts",
+        "expect alert KIND NODES, expect no alerts, expect healthy, or expect fills|drops NODES",
         "State what must hold from the last fault to the next one.",
     ),
     "pick": (
@@ -96,8 +98,10 @@ TERMS = {
 EXPECTATIONS = ("available", "readable", "writable", "unavailable", "unwritable")
 # The alerts that name members, and that a script can cause.
 ALERTS = ("member_down", "link_down", "disk_hung", "disk_full", "clock_skew", "handoff_blocked")
+# The expectations about moves of partitions, and the counter of each (counters.py).
+MOVES = {"fills": "fills", "drops": "keys_dropped"}
 RESERVED = {"all", "rest", "clients", "quorums", "with", "shuffled", "jitter", "chunk", "reorder", "connections"}
-RESERVED |= {"alert", "no", "when", "if", "safe"}
+RESERVED |= {"alert", "no", "when", "if", "safe", "healthy", *MOVES}
 # The lab sets these options itself.
 LAB_OPTIONS = re.compile(
     r"node-name|data-dir|.*-listen|advertise-.*|initial-members|join|replace|rejoin-id|rack|instances"
@@ -161,7 +165,8 @@ class Plan:
     regions: dict = dataclasses.field(default_factory=dict)  # Node index -> name.
     zones: dict = dataclasses.field(default_factory=dict)  # Node index -> name.
     workloads: list = dataclasses.field(default_factory=list)  # See services.py.
-    workload_line: int = 0
+    data_size: int = 0
+    workload_line: int = 0  # Of `workload` or `data`.
     conditions: list = dataclasses.field(default_factory=list)  # The steps of `always`.
     steps: list = dataclasses.field(default_factory=list)
 
@@ -215,6 +220,14 @@ def rate_of(word):
     if not found or float(found[1]) * BYTES[found[2]] < 1:
         raise Mistake(f"'{word}' is not a rate; write bytes per second, such as 4000b/s, 100kb/s or 2mb/s")
     return round(float(found[1]) * BYTES[found[2]])
+
+
+def size_of(word):
+    found = re.fullmatch(r"([0-9]{1,4})(mb|gb)", word.lower())
+    size = int(found[1]) << {"mb": 20, "gb": 30}[found[2]] if found else 0
+    if not 0 < size <= DATA_SIZE_MAX:
+        raise Mistake(f"'{word}' is not a size from 1mb to {DATA_SIZE_MAX >> 30}gb")
+    return size
 
 
 def count_of(word, most):
@@ -509,6 +522,13 @@ class Reader:
         self.plan.workload_line = self.line.number
         self.plan.needs.add("workloads")
 
+    def read_data(self, words):
+        if len(words) != 1:
+            raise self.wrong_form()
+        self.plan.data_size = size_of(words[0])
+        self.plan.workload_line = self.line.number
+        self.plan.needs.add("workloads")
+
     def read_always(self, words):
         if not words or words[0] not in ("delay", "limit", "slow-disk"):
             raise self.wrong_form()
@@ -771,11 +791,14 @@ class Reader:
         if words == ["quorums"]:
             self.refusals.append(self.line.number)
             return "quorums", self.sides()
-        if words == ["no", "alerts"]:
+        if words in (["no", "alerts"], ["healthy"]):
             if self.cuts or self.hung or self.full or self.in_state(DOWN, PAUSED, FROZEN):
                 raise Mistake("the alerts cannot end during a cut or the failure of a node or disk; `heal` first")
             self.plan.needs.add("status")
-            return "no alerts", self.in_state(RUNNING)
+            return " ".join(words), self.in_state(RUNNING)
+        if words and words[0] in MOVES:
+            self.plan.needs.add("status")
+            return words[0], self.nodes(words[1:], (RUNNING,))
         if words[:1] == ["alert"]:
             if len(words) < 3 or words[1] not in ALERTS:
                 raise Mistake(f"the form of this line is `expect alert KIND NODES`, with one of: {', '.join(ALERTS)}")

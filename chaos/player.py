@@ -4,18 +4,22 @@ Each fault begins a phase, which is named by its line. The `wait` and `expect` l
 """
 
 import dataclasses
+import math
 import re
 import time
 
 from chaos.chaos import PROGRESS_S, WHOLE_S
 from chaos.client import OK
+from chaos.counters import counts_between
 from chaos.finding import Problem
-from chaos.language import ALERTS, Step
+from chaos.language import ALERTS, MOVES, Step
 from chaos.support.checks import check
+from chaos.verdicts import is_healthy
 
 REQUESTS_MIN = 600  # The clients choose their requests at random, and this many include every kind.
 SHORT_CALM_S = 1  # Without a `wait`, the clients get this long to write before the first fault, and after `heal`.
-ALERT_S = 30  # Time limit for an alert to appear or to end.
+ALERT_S = 30  # Time limit for an alert to appear or to end, and for a move to begin.
+SHEDDING_S = 60  # The alert `overload` lasts this long after the last request was shed.
 SAFE_S = 3  # `if safe` waits this long for the restart check.
 # Whether an expectation concerns writes (True), reads (False) or both.
 MUST_SUCCEED = {"available": (True, False), "writable": (True,), "readable": (False,)}
@@ -48,7 +52,7 @@ class Expectation:
 
     step: Step
     phase: object
-    wrong_alerts: list = ()
+    unmet: list = ()  # What await_state() has waited for in vain.
 
     def lacking(self, rows, end):
         """Return (node, is_write) for each kind of request that must succeed, and has not by `end`."""
@@ -59,7 +63,7 @@ class Expectation:
         """Yield a Problem for each node that has not met the expectation."""
         kind, nodes = self.step.arguments
         phase = self.phase
-        yield from map(Problem, self.wrong_alerts)
+        yield from map(Problem, self.unmet)
         for node, is_write in self.lacking(rows, phase.end):
             yield Problem(f"{chaos.name(node)} completed no {'write' if is_write else 'read'}")
         for node in nodes if kind in MUST_FAIL else ():
@@ -84,10 +88,11 @@ def wrong_alerts(chaos, kind, nodes):
     sound = chaos.others(*faults.failed, *faults.absent, *nodes)
     answering = chaos.others(*chaos.dead, *chaos.paused, *chaos.frozen, *faults.absent, *nodes)
     for index in (sound or answering or nodes) if kind in ALERTS else nodes:
-        alerts = chaos.alerts(index)
-        if alerts is None:
+        status = chaos.status(index)
+        if status is None:
             yield f"{chaos.name(index)} does not answer"
             continue
+        alerts = status["alerts"]
         if kind in ALERTS:
             text = " ".join(alert["text"] for alert in alerts if alert["kind"] == kind)
             is_met = names <= set(re.findall(r"\w+", text))
@@ -98,12 +103,41 @@ def wrong_alerts(chaos, kind, nodes):
             yield f"{chaos.name(index)} reports {'; '.join(alert['text'] for alert in alerts) or 'no alert'}"
 
 
-def await_alerts(chaos, expectation):
-    """Extend the phase until the alerts are as expected, or else record how they differ."""
-    deadline = time.monotonic() + ALERT_S
-    while (wrong := list(wrong_alerts(chaos, *expectation.step.arguments))) and time.monotonic() < deadline:
+def wrong_verdicts(chaos, nodes):
+    """Return a message for each node that contradicts `expect healthy`, and the seconds for which they may do so."""
+    messages, kinds = [], set()
+    for index in nodes:
+        status = chaos.status(index) or {"verdict": "(no answer)", "alerts": []}
+        if not is_healthy(status["verdict"]):
+            texts = "".join(f"; {alert['text']}" for alert in status["alerts"])
+            messages.append(f"the verdict of {chaos.name(index)} is still: {status['verdict']}{texts}")
+            kinds.update([alert["kind"] for alert in status["alerts"]] or [None])
+    return messages, ALERT_S + SHEDDING_S if kinds == {"overload"} else ALERT_S
+
+
+def missing_moves(chaos, kind, nodes):
+    """Yield a message for each node that has counted no fill or drop since the last calm phase before this one."""
+    since = max((phase.end for phase in chaos.phases[:-1] if phase.is_calm), default=0)
+    for index in nodes:
+        if not counts_between(chaos.counters.samples[index], since, math.inf)[MOVES[kind]]:
+            yield f"{chaos.name(index)} has counted no {kind}"
+
+
+def unmet_now(chaos, kind, nodes):
+    """Return how the nodes differ from an expectation about their state, and the seconds for which they may do so."""
+    if kind == "healthy":
+        return wrong_verdicts(chaos, nodes)
+    return list((missing_moves if kind in MOVES else wrong_alerts)(chaos, kind, nodes)), ALERT_S
+
+
+def await_state(chaos, expectation):
+    """Extend the phase until the status or the counters are as expected, or else record how they differ."""
+    began = time.monotonic()
+    while True:
+        expectation.unmet, limit_s = unmet_now(chaos, *expectation.step.arguments)
+        if not expectation.unmet or time.monotonic() > began + limit_s:
+            break
         chaos.stay(0.5)
-    expectation.wrong_alerts = wrong
     expectation.phase.end = time.monotonic_ns()
 
 
@@ -218,8 +252,8 @@ def play_phase(chaos, fault, steps, is_last):
     expectations = [Expectation(step, phase) for step in expected if step.arguments[0] != "quorums"]
     chaos.expectations += expectations
     for expectation in expectations:
-        if expectation.step.arguments[0] in (*ALERTS, "no alerts"):
-            await_alerts(chaos, expectation)
+        if expectation.step.arguments[0] in (*ALERTS, *MOVES, "no alerts", "healthy"):
+            await_state(chaos, expectation)
     deadline = time.monotonic() + PROGRESS_S
     while any(one.lacking(chaos.load.rows(phase.applied), phase.end) for one in expectations):
         if time.monotonic() > deadline:

@@ -28,6 +28,8 @@ REPAIR_COLUMNS = {
     "read_repairs": "read repairs",
     "anti_entropy_keys": "anti-entropy keys",
     "reads_with_siblings": "reads with siblings",
+    "fills": "fills",
+    "keys_dropped": "keys dropped",
 }
 
 
@@ -50,7 +52,7 @@ def phase_table(chaos, rows):
 
 
 def repair_table(phases):
-    """Yield the stale reads, hints, repairs and siblings of each of `phases` (see Facts.phases)."""
+    """Yield the stale reads, hints, repairs, siblings and moves of each of `phases` (see Facts.phases)."""
     yield "  phase" + "".join(f"  {title}" for title in REPAIR_COLUMNS.values())
     for number, phase in enumerate(phases, 1):
         cells = "".join(f"{phase['total'][name]:{len(title) + 2}}" for name, title in REPAIR_COLUMNS.items())

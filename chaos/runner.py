@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from chaos.application import Application
-from chaos.audit import Audit, replies_of
+from chaos.audit import Audit, write_all
 from chaos.chaos import WHOLE_S, Chaos
 from chaos.client import OWN_DATABASE
 from chaos.consistency import read_consistency
@@ -117,9 +117,9 @@ def run_script(
     consistency = read_consistency(cluster.members())
     has_transactions = not consistency.allows_stale()  # A `quorum` database rejects them.
     timeout = 3.0 * slowdown
-    workloads = script.plan.workloads if script.plan else ()
-    if workloads and not has_transactions:
-        raise CannotBuild("`workload` needs transactions, so it cannot run at the consistency level `quorum`")
+    workloads, data_size = (script.plan.workloads, script.plan.data_size) if script.plan else ((), 0)
+    if "workloads" in script.needs and not has_transactions:
+        raise CannotBuild("`workload` and `data` need transactions, so they cannot run at the level `quorum`")
     pace_s *= 5 if "copies" in script.needs or workloads else 1  # Leave CPU for the further clients.
     with Gateway(cluster, script.needs) as gateway:
         run.load = Load(
@@ -134,10 +134,12 @@ def run_script(
             regional=bool(script.regions),
             slowdown=slowdown,
             workloads=workloads,
+            data_size=data_size,
+            needs=script.needs,
             link_to=gateway.link,
         )
         for service in run.load.services:
-            service.prepare(functools.partial(replies_of, cluster.members()[0]))
+            service.prepare(functools.partial(write_all, cluster.members()[0]))
         run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
         chaos.consistency = consistency
         chaos.calm_s = calm_s or phase_s
@@ -146,7 +148,7 @@ def run_script(
         chaos.has_application = "application" in script.needs
         chaos.progress = Progress(chaos) if shows_progress else None
         run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)
-        run.counters = Counters(cluster.nodes)
+        run.counters = chaos.counters = Counters(cluster.nodes)
         run.application = chaos.application.results
         run.traffic = gateway.traffic if chaos.has_application else None
         run_to_end(run)

@@ -1,17 +1,45 @@
-"""The optional workloads, which a script selects with `workload`: a job queue, a cache and hot keys.
+"""The interface of the optional workloads, and three of them: a job queue, a cache and hot keys.
 
-Each workload has `clients`, which send every request to a random node, and a `finding`. prepare() runs before the
-clients start, and audit() after the cluster has healed. Both get a function that sends a list of commands to one node
-and returns their replies. audit() deletes the collections of its workload, so that no page may remain.
+A script selects them with `workload`, by their names in workload.py.
 """
 
 import collections
 import hashlib
+import math
 
 from chaos.client import OK, UNCERTAIN
 from chaos.collection_load import BLOCK_S, CollectionClient
 from chaos.finding import Finding, Problem
 from chaos.records import Counter, Sequence
+
+
+class Workload:
+    """A set of clients with their checks."""
+
+    clients = ()
+    finding = None  # The Finding about the workload's data.
+    recovery = None  # The Finding that gets the aftereffects() which do not end.
+
+    def prepare(self, write):
+        """Pass the first data to write(commands), which may repeat them. The clients have not started."""
+
+    def aftereffects(self, members, since):
+        """Describe what is still wrong at the nodes `members`, which have had no fault from the time `since` on."""
+        return ()
+
+    def audit_run(self, chaos, is_timed):
+        """Return further findings about the nodes, after the clients have stopped. See Audit for `is_timed`."""
+        return []
+
+    def certain_keys(self):
+        """Return the keys whose replicas must converge before audit() reads them."""
+        return []
+
+    def audit(self, call):
+        """Check the data of the healed cluster. call(commands) sends a list of commands, and returns their replies.
+
+        Delete the workload's large collections, so that no page may remain."""
+
 
 # --- a job queue
 
@@ -69,7 +97,7 @@ def check_jobs(added, finished, unfinished, done, finding):
         finding.object(f"job {job} was finished more often than the list of finished jobs says")
 
 
-class Jobs:
+class Jobs(Workload):
     """Scripts and blocking moves take each job through three lists, as the usual job queues for Redis do."""
 
     def __init__(self, load, numbers):
@@ -79,9 +107,6 @@ class Jobs:
         self.finished = []
         self.finding = Finding("no job was lost or finished twice")
         self.clients = [role(load, self, next(numbers)) for role in (JobProducer, JobWorker, JobWorker, JobWorker)]
-
-    def prepare(self, _):
-        """The queue begins empty."""
 
     def audit(self, call):
         lists = call([("LRANGE", key, 0, -1) for key in (self.waiting, self.active, self.done)])
@@ -109,14 +134,18 @@ class Entry(Sequence):
     def value(self, number):
         return b"%d " % number + content(f"{self.key} {number}", self.size)
 
-    def problem_with(self, value):
-        """Return a Problem if the writer must not read `value`, which is None for a missing key."""
+    def problem_with(self, value, newest=math.inf):
+        """Return a Problem if the writer must not read `value`, which is None for a missing key.
+
+        `newest` is the number of the last write that was sent before the read."""
         number = 0
         if value is not None:
             digits = value[:20].partition(b" ")[0]
             if not digits.isdigit() or value != self.value(int(digits)):
                 return Problem(f"holds {len(value)} bytes that were never written to it")
             number = int(digits)
+        if number > newest:
+            return Problem(f"shows {number}, which was sent after the read", self.sent_at(number))
         return self.problem(number, self.acknowledged, "an acknowledged write is not read")
 
 
@@ -147,7 +176,7 @@ def judge(finding, key, problem, invoked=None):
         finding.object(problem.about(key, invoked))
 
 
-class Cache:
+class Cache(Workload):
     """Values of up to 2 MB with TTLs are overwritten and read, beside many that are only read."""
 
     def __init__(self, load, numbers):
@@ -156,8 +185,8 @@ class Cache:
         self.finding = Finding("the cache returned every byte of its latest values")
         self.clients = [CacheClient(load, self, next(numbers)) for _ in range(2)]
 
-    def prepare(self, call):
-        call([("SET", entry.key, entry.value(entry.begin())) for entry in self.cold])
+    def prepare(self, write):
+        write([("SET", entry.key, entry.value(entry.begin())) for entry in self.cold])
         for entry in self.cold:
             entry.end(entry.sent, OK, (None, None))
 
@@ -211,7 +240,7 @@ class HotWriter(CollectionClient):
         value.end(number, outcome, self.session.span())
 
 
-class HotKeys:
+class HotKeys(Workload):
     """One counter and one value, each of which nearly always has a write in flight."""
 
     def __init__(self, load, numbers):
@@ -219,9 +248,6 @@ class HotKeys:
         self.value = Sequence(f"{load.prefix}hot:", "value")
         self.finding = Finding("the hot keys showed every acknowledged write")
         self.clients = [role(load, self, next(numbers)) for role in [HotWriter] + [HotClient] * 6]
-
-    def prepare(self, _):
-        """The keys begin absent."""
 
     def judge_value(self, reply, floor, invoked=None):
         problem = self.value.problem(int(reply or 0), floor, "an acknowledged write is not read")
@@ -231,6 +257,3 @@ class HotKeys:
         total, value = call([("GET", self.counter.key), ("GET", self.value.key)])
         judge(self.finding, self.counter.key, self.counter.problem(int(total or 0), self.counter.acknowledged))
         self.judge_value(value, self.value.acknowledged)
-
-
-WORKLOADS = {"jobs": Jobs, "cache": Cache, "hot-keys": HotKeys}

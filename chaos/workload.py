@@ -11,15 +11,27 @@ import random
 import threading
 import time
 
+from chaos.abandon import Abandon
+from chaos.archive import Archive
 from chaos.client import OK, UNCERTAIN, UNREACHED, Session, answered_between
 from chaos.collection_load import Collections
+from chaos.multiplexing import SharedConnections
 from chaos.records import Causal, Counter, Members, Registers, Sequence
 from chaos.regional import Regional
-from chaos.services import WORKLOADS
+from chaos.services import Cache, HotKeys, Jobs
 from chaos.support.checks import Failed
 from chaos.support.resp import fields
 from chaos.transactions import Transactions, total_of
+from chaos.verdicts import Monitor
 
+WORKLOADS = {
+    "jobs": Jobs,
+    "cache": Cache,
+    "hot-keys": HotKeys,
+    "shared-connections": SharedConnections,
+    "abandon": Abandon,
+    "monitor": Monitor,
+}
 HOMES_PER_NODE = 2
 ROAMERS = 2
 REGISTERS = 6
@@ -232,7 +244,7 @@ class Client(threading.Thread):
 class Load:
     """All clients of a run. `homes` has the index of each client's node, or None for one that roams.
 
-    link_to(node, timeout) returns a client's Link."""
+    link_to(node, timeout) returns a client's Link. `needs` are those of the script (scripts.py)."""
 
     def __init__(
         self,
@@ -248,9 +260,12 @@ class Load:
         homes=None,
         slowdown=1,
         workloads=(),
+        data_size=0,
+        needs=frozenset(),
         link_to=lambda node, timeout: node.link(timeout),
     ):
         self.link_to = link_to
+        self.needs = needs
         self.nodes = nodes
         self.pace_s = pace_s
         self.slowdown = (
@@ -278,6 +293,7 @@ class Load:
         self.threads += self.regional.clients if regional else []
         numbers = itertools.count(len(self.threads))
         self.services = [WORKLOADS[name](self, numbers) for name in workloads]
+        self.services += [Archive(self, numbers, data_size)] if data_size else []
         self.threads += [client for service in self.services for client in service.clients]
         self.sessions = [client.session for client in self.threads]  # Other modules add threads that have none.
 

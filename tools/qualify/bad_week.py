@@ -48,6 +48,7 @@ def page_lines(runs, commit):
     yield "This page is generated from runs of the [bad week](bad-week.md). `./dev chaos bad-week --seed SEED` repeats one.\n"
     yield f"* **Commit:** {commit}"
     yield f"* **Machine:** {machine()}"
+    yield f"* **Cluster at the start:** {'; '.join(sorted({run['cluster'] for run in runs}))}"
     yield f"* **Date:** {runs[0]['started'][:10]}\n"
     yield "Each run plays the eight troubles alone, and then four pairs. The counts and the plots cover the clients of strings,"
     yield "most of which stay with their node while it is down, restarts or rebuilds. Their errors are therefore expected."

@@ -119,8 +119,8 @@ STEPS = [
     chaos(
         "bad-week",
         "[Eight troubles](bad-week.md) on a grown cluster, alone and in pairs",
-        "--report build/qualify/bad-week/$(git rev-parse --short=12 HEAD) bad-week",
-        10,
+        "--report build/qualify/bad-week/$(git rev-parse --short=12 HEAD) --real-devices bad-week",
+        15,
         repeats_after=Change.CODE,
     ),
     Step(
