@@ -62,12 +62,12 @@ class Week:
     def changed_bit(self, node):
         """Nobody runs `ringfort repair`. The node finds the damage in a compaction at the latest.
 
-        The next trouble strikes during the rebuild. But the rebuild may wait for a bad disk, and the restart check must
-        already refuse before it."""
+        The next trouble strikes during the rebuild. But a bad disk may hold the rebuild back, a burst slows the scans
+        that precede it, and the restart check must already refuse before it."""
         self.has_failure = True
         self.rebuilding.append(node)
         yield from (f"flip-bit {node}", "wait", f"compact {node}")
-        if not self.bad_disks and "restarts" not in self.troubles:
+        if not {"burst", "hung_disk", "full_disk", "restarts"}.intersection(self.troubles):
             yield f"expect fills {node}"
 
     def cut_link(self, node):
