@@ -67,7 +67,8 @@ def change_bit(chaos, node, values):
 def go_back_during_cleanup(chaos, node, spare, old):
     """Kill `node` while it deletes the partitions that `spare` has taken, and let the older program finish that.
 
-    This build first stores that a partition is empty, and deletes its records after the sync. A slow sync keeps it in between."""
+    This build first stores that a partition is empty, and deletes its records after the sync. A slow sync keeps it in between.
+    """
     with chaos.phase(f"{node.name} is killed during its cleanup, and downgraded", chaos.others(node.index)):
         chaos.slow_disk(node.index, CLEANUP_SYNC_S)
         deleted = figure(node, "cleanup_keys_deleted")
