@@ -413,6 +413,11 @@ static void load(struct coordinator *coordinator, struct request *request, bool 
                                  .context = coordinator,
                                  .id = request->round.pending.id,
                                  .need = need_of(request)};
+
+    if (!replicate_may_await_disk(coordinator, coordinator->store->loads_count) &&
+        !store_peek_for(coordinator->store, op->key, LOAD_WHOLE, &object, &local.sequence)) {
+        return;
+    }
     enum load_result result =
         store_load(coordinator->store, op->key, waiter, &object, &local.sequence);
 

@@ -62,6 +62,12 @@ void replicate_finish(struct coordinator *coordinator, struct request *request)
 
 /* -- The local sync. */
 
+/* The limit is above those at which the requests of peers are refused. */
+bool replicate_may_await_disk(const struct coordinator *coordinator, size_t waiters_count)
+{
+    return waiters_count < 4 * (size_t)coordinator->env->config->requests_max;
+}
+
 /* A read that need not be linearizable replies while its repair is still in flight. */
 static void send_repair(struct coordinator *coordinator, struct request *request, uint64_t sequence)
 {
@@ -97,7 +103,9 @@ static void wait_until_durable(struct coordinator *coordinator, struct request *
 
     ASSERT(sequence > coordinator->commit->durable);
     request->wait_sequence = sequence;
-    group_commit_wait(coordinator->commit, sequence, waiter);
+    if (replicate_may_await_disk(coordinator, coordinator->commit->waiters_count)) {
+        group_commit_wait(coordinator->commit, sequence, waiter);
+    }
 }
 
 void replicate_reply_when_durable(struct coordinator *coordinator, struct request *request,

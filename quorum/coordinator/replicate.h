@@ -10,6 +10,10 @@
 struct coordinator;
 struct request;
 
+/* Return true if a request may add one to `waiters_count` waiters for the disk. A waiter outlives a
+ * request that times out, so a disk that hangs would collect them without end. A request that may
+ * not wait times out without a waiter. */
+bool replicate_may_await_disk(const struct coordinator *coordinator, size_t waiters_count);
 /* Start the round that sends `request->write.message`, which is in batch `sequence`. The request
  * may have ended on return. */
 void replicate_start(struct coordinator *coordinator, struct request *request, uint64_t sequence);

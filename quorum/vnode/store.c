@@ -24,6 +24,7 @@ struct load {
     uint64_t key_hash;
     struct load *hash_next; /* The next load with the same hash. */
     struct load_waiter *first, **last;
+    size_t waiters_count;
     struct buf metadata; /* If not empty, the payload of this metadata is being read. */
     uint32_t generation; /* Of the read, or else of the metadata. */
     size_t key_size;
@@ -189,14 +190,16 @@ bool store_is_loading(struct store *store, struct bytes key)
     return load_find(store, key, hash_seeded(key, store->env->options.hash_seed)) != NULL;
 }
 
-/* Append a copy of `template`. */
-static void load_add_waiter(struct env *env, struct load *load, const struct load_waiter *template)
+/* Append a copy of `template`. Each waiter counts as a load, although the waiters of a key share
+ * one read. Otherwise no limit would stop the requests for a key whose read hangs. */
+static void load_add_waiter(struct store *store, struct load *load,
+                            const struct load_waiter *template)
 {
     struct load_waiter *waiter = mem_alloc(sizeof(*waiter));
 
     *waiter = *template;
     waiter->next = NULL;
-    waiter->span = tracer_suspend(&env->tracer, "disk read");
+    waiter->span = tracer_suspend(&store->env->tracer, "disk read");
     if (waiter->message != NULL) {
         /* The message is borrowed from a frame that does not outlive this step. */
         arena_init(&waiter->arena, 1024);
@@ -205,6 +208,8 @@ static void load_add_waiter(struct env *env, struct load *load, const struct loa
     ASSERT(*load->last == NULL);
     *load->last = waiter;
     load->last = &waiter->next;
+    load->waiters_count++;
+    store->loads_count++;
 }
 
 /* Return a batch after which the disk has every write of `key` that bypassed the cache. */
@@ -252,7 +257,7 @@ static void load_start(struct store *store, struct bytes key, const struct cache
     struct load *load = load_find(store, key, hash);
 
     if (load != NULL) {
-        load_add_waiter(env, load, waiter);
+        load_add_waiter(store, load, waiter);
         return;
     }
     load = mem_alloc(sizeof(*load) + key.size);
@@ -260,15 +265,15 @@ static void load_start(struct store *store, struct bytes key, const struct cache
     load->key_hash = hash;
     load->first = NULL;
     load->last = &load->first;
+    load->waiters_count = 0;
     buf_init(&load->metadata, SIZE_MAX);
     load->generation = generation_of(store, key);
     load->key_size = key.size;
     memcpy(load->key, key.data, key.size);
     load->hash_next = map_set(&store->loads_by_key, hash, load);
     (void)map_set(&store->loads_by_id, load->id, load);
-    store->loads_count++;
     env->stats.records_read++;
-    load_add_waiter(env, load, waiter);
+    load_add_waiter(store, load, waiter);
     if (entry != NULL) { /* A payload leaves the cache only when it is durable. */
         load_read_payload(store, load, cache_record(entry), entry->generation);
         return;
@@ -289,7 +294,7 @@ static void load_unlink(struct store *store, struct load *load)
     struct load *head = map_remove(&store->loads_by_key, load->key_hash);
 
     ASSERT(head != NULL);
-    ASSERT(store->loads_count > 0);
+    ASSERT(store->loads_count >= load->waiters_count);
     if (head == load) {
         head = load->hash_next;
     } else {
@@ -303,8 +308,8 @@ static void load_unlink(struct store *store, struct load *load)
         (void)map_set(&store->loads_by_key, load->key_hash, head);
     }
     (void)map_remove(&store->loads_by_id, load->id);
-    store->loads_count--;
-    ASSERT(store->loads_count == store->loads_by_id.count);
+    store->loads_count -= load->waiters_count;
+    ASSERT(store->loads_count >= store->loads_by_id.count);
 }
 
 /* Return the time in units of about a second. */
