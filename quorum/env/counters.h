@@ -174,7 +174,7 @@
     STORED(records_scanned, COUNTER, RINGFORT, NULL, \
         "Records read from the store in range scans.") \
     SAMPLED(disk_reads_in_flight, keyspace->vnode.store.loads_count, GAUGE, RINGFORT, \
-        "ringfort_disk_reads_in_flight", "Records that are being read from the store.") \
+        "ringfort_disk_reads_in_flight", "Requests that wait for a record from the store.") \
     SAMPLED(waiting_for_fsync, keyspace->vnode.commit.waiters_count, GAUGE, RINGFORT, \
         "ringfort_fsync_waiters", "Operations and messages that are waiting for a sync.") \
     STORED(corrupt_records, COUNTER, RINGFORT, "ringfort_corrupt_records_total", \
