@@ -79,8 +79,18 @@ DEPLOYMENTS = {
     "below-client-port": "sentinel-listen = 127.0.0.1:5379",
     "below-peer-port": "sentinel-listen = 127.0.0.1:7379",
 }
-# These would send the node elsewhere, or hide its start. test_released_formats checks that their values are accepted.
-OMITTED = {"data-dir", "join", "rejoin-id", "replace", "log-level", "replica-listen", "advertise-replica"}
+# These would send the node elsewhere, hide its start, or delay its stop by a minute. test_released_formats checks that their
+# values are accepted.
+OMITTED = {
+    "data-dir",
+    "join",
+    "rejoin-id",
+    "replace",
+    "log-level",
+    "replica-listen",
+    "advertise-replica",
+    "shutdown-delay-ms",
+}
 STARTED = re.compile(r"serving: member")
 
 
