@@ -39,10 +39,10 @@ class Week:
 
     def grow(self):
         """A sender or a receiver dies during the join, and a link of the receiver is cut during the leave."""
-        heir = next(member for member in self.members if self.zones[member] == self.zones[self.founder])
+        receiver = next(member for member in self.members if self.zones[member] == self.zones[self.founder])
         yield from ("wait", "join n4 n5 n6", "expect fills n4 n5 n6")
         yield from (f"kill {self.random.choice(list(self.zones))}", "wait 2", "heal", "expect drops n1 n2 n3")
-        yield from (f"leave {self.founder}", f"expect fills {heir}", *self.cut_link(heir))
+        yield from (f"leave {self.founder}", f"expect fills {receiver}", *self.cut_link(receiver))
         yield from self.heal()
 
     def burst(self, _):
