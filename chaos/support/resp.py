@@ -152,7 +152,11 @@ class Connection(Reader):
         self.socket.close()
 
     def send(self, data):
-        self.socket.sendall(data)
+        """Send all bytes. The timeout limits each wait for the server, as it does for reads. With `sendall`, it would
+        limit the whole transfer, and so demand a certain speed of the machine."""
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self.socket.send(rest) :]
 
     def call(self, *arguments):
         self.send(encode(*arguments))
