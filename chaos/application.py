@@ -251,7 +251,8 @@ class Application:
             if status == 128 + signal.SIGTERM:
                 status = 0
         if self.missed is not None:
-            command.note = f"(The script waited in vain for it to print '{self.missed}'. Is its output buffered?)"
+            question = "" if status else " Is its output buffered?"
+            command.note = f"(The script waited in vain for it to print '{self.missed}'.{question})"
             problem = None if status else f"did not print '{self.missed}'"
         elif self.gateway and not self.gateway.collect().has_connected():
             command.note = "(It has sent no request to the cluster. It must take the address from REDIS_URL.)"

@@ -409,7 +409,7 @@ static void print_regions_guide(const struct demo *demo, const char *auth)
     printf("  redis-cli -p %u%s -n 1 sadd cart milk\n", eu, auth);
     printf("  redis-cli -p %u%s -n 1 sadd cart eggs\n", us, auth);
     print_link_command(demo, "heal");
-    printf("  redis-cli -p %u%s -n 1 smembers cart\n", eu, auth);
+    printf("  redis-cli -p %u%s -n 1 smembers cart    # after about five seconds\n", eu, auth);
 }
 
 /* Print the commands that read a key after the loss of a node, by a cut or a kill. */

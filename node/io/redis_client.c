@@ -72,7 +72,8 @@ static bool fail_closed(struct redis_client *client)
     return fail(client, "the connection was closed",
                 client->has_received ? ""
                 : client->tls == NULL
-                    ? ": is this the node's client port (client-listen), and does it need --tls?"
+                    ? ": is this the node's client port (client-listen), and does it need --tls "
+                      "(RINGFORT_TLS=yes)?"
                     : ": is this the node's client port (client-listen), and does it use TLS?");
 }
 
@@ -120,11 +121,13 @@ static bool decrypt(struct redis_client *client, struct bytes bytes)
     if (status == TLS_FAILED) {
         client->was_refused = !client->has_received;
         (void)write_some(client); /* The alert tells the server why. */
-        return fail(client,
-                    tls_session_rejected_certificate(client->tls)
-                        ? "the server's certificate was not accepted (see --cacert and --sni): "
-                        : "TLS failed: ",
-                    tls_session_error(client->tls));
+        return fail(
+            client,
+            tls_session_rejected_certificate(client->tls)
+                ? "the server's certificate was not accepted (see --cacert or RINGFORT_CACERT, "
+                  "and --sni; a node uses its tls-ca-cert-file): "
+                : "TLS failed: ",
+            tls_session_error(client->tls));
     }
     return true; /* After TLS_CLOSED, the end of the TCP stream follows. */
 }
