@@ -11,7 +11,6 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
-#include "quorum/anti_entropy/orphan.h"
 #include "quorum/anti_entropy/pull.h"
 #include "quorum/coordinator/quorum_database.h"
 #include "quorum/env/env.h"
@@ -112,6 +111,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
         .pull_timer = {.fire = on_pull_timer, .context = anti_entropy, .rank = TIMER_RANK_PULLS},
     };
     tombstone_pass_init(&anti_entropy->tombstones, anti_entropy->sweep);
+    orphan_resolution_init(&anti_entropy->resolution, &layer->orphans, coordinator);
     anti_entropy->pulls =
         mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
     anti_entropy->own = mem_alloc_zero(layer->env->options.partitions_count, sizeof(uint16_t));
@@ -611,7 +611,7 @@ static void on_timer(void *context, struct timer *timer)
             tombstone_pass_begin(&anti_entropy->tombstones, ROUND_TOMBSTONES_MAX);
             anti_entropy->missing = round->missing;
             pull_request(anti_entropy);
-            orphan_resolve_due(anti_entropy->store->orphans, anti_entropy->coordinator);
+            orphan_resolve_due(&anti_entropy->resolution);
         } else {
             more = round_report_to(anti_entropy, step - parts - 1);
         }

@@ -18,6 +18,7 @@
 #pragma once
 
 #include "base/timers.h"
+#include "quorum/anti_entropy/orphan.h"
 #include "quorum/anti_entropy/region_lag.h"
 #include "quorum/env/throttle.h"
 #include "quorum/gc/log_gc.h"
@@ -91,6 +92,7 @@ struct anti_entropy {
     uint64_t own_changes; /* env->replica_changes when they were listed. */
     struct log_gc log_gc;
     struct tombstone_pass tombstones;
+    struct orphan_resolution resolution;
     struct region_lag lag;
     uint64_t next_round_ns;
     struct timer timer;

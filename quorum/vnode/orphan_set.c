@@ -18,7 +18,7 @@ enum {
     TURN_MS = 1000,  /* The delay between replicas, so that only one resolves a dot. */
     RETRY_MS = 2000, /* Doubled each time. */
     RETRY_DOUBLED_MAX = 5,
-    OPEN_MAX = 16, /* Resolutions started per anti-entropy round. */
+    BATCH_MAX = 16, /* Resolutions that start together. */
 };
 
 struct note {
@@ -269,7 +269,7 @@ static bool is_known(const struct orphan_set *orphans, const struct note *note)
     return false;
 }
 
-void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver resolver)
+bool orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver resolver)
 {
     struct env *env = orphans->env;
     struct list due;
@@ -277,7 +277,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
 
     list_init(&due);
     if (MUTANT(orphans_unresolved)) {
-        return;
+        return false;
     }
     LIST_FOR_SAFE (link, after, &orphans->notes) {
         struct note *note = CONTAINER_OF(link, struct note, link);
@@ -285,7 +285,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
         bool known = dotset_has(&orphans->vnodes->partitions[note->partition].vector, note->dot);
         if (!is_replica || (known && !note->compacts)) {
             note_free(orphans, note);
-        } else if (note->due_ns <= env->now.ns && begun < OPEN_MAX &&
+        } else if (note->due_ns <= env->now.ns && begun < BATCH_MAX &&
                    !vnode_is_catching_up(orphans->vnodes, note->partition) &&
                    (note->compacts || !is_known(orphans, note))) {
             ASSERT(note->tries <= RETRY_DOUBLED_MAX);
@@ -297,7 +297,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
             begun++;
         }
     }
-    ASSERT(begun <= OPEN_MAX);
+    ASSERT(begun <= BATCH_MAX);
     while (!list_empty(&due)) { /* A resolution may finish at once and free its note. */
         struct list *link = due.next;
         struct note *note = CONTAINER_OF(link, struct note, link);
@@ -306,6 +306,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
         list_push_back(&orphans->notes, link);
         resolver.resolve(resolver.context, key);
     }
+    return begun == BATCH_MAX;
 }
 
 void orphan_set_prune(struct orphan_set *orphans, struct bytes key, const struct object *object)

@@ -71,5 +71,6 @@ const bool *orphan_set_slots(const struct orphan_set *orphans, uint16_t partitio
 /* Return true if the last orphan_set_retry was long enough ago that messages from a member's
  * earlier process have arrived or are lost. */
 bool orphan_set_is_quiet(const struct orphan_set *orphans);
-/* Call `resolver` for a bounded number of keys whose orphans are due. */
-void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver resolver);
+/* Call `resolver` for a bounded number of keys whose orphans are due. Return true if the bound was
+ * reached, so that more may be due. */
+bool orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver resolver);

@@ -611,7 +611,7 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
 void invariants_explain(struct sim *sim)
 {
     struct buf text;
-    buf_init(&text, 1 << 20);
+    buf_init(&text, SIZE_MAX);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         struct storage_entry *entries = NULL;
         size_t count = 0;
