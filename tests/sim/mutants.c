@@ -236,6 +236,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_copy_gets_new_rank] = true,
     [MUTANT_uncertain_set_is_repeated] = true,
     [MUTANT_recovery_not_relayed] = true,
+    [MUTANT_recover_ignores_survivors] = true,
     [MUTANT_unreachable_voter_awaited] = true,
     [MUTANT_slow_quorum_is_missing] = true,
     [MUTANT_hung_node_coordinates] = true,
@@ -605,7 +606,9 @@ static void print_table(const struct mutants *mutants)
         if (mutants->wanted[mutant]) {
             (void)printf("%-32s %-10s %-32s %7" PRIu64 "  %s\n", MUTANTS[mutant].name,
                          profile_name(PROFILES[mutant]),
-                         search->check == CHECK_NONE ? "SURVIVED" : check_name(search->check),
+                         search->check != CHECK_NONE         ? check_name(search->check)
+                         : search->seeds < mutants->runs_max ? "SURVIVED: last seed always fails"
+                                                             : "SURVIVED",
                          search->seeds, MUTANTS[mutant].guard);
         }
     }

@@ -69,6 +69,7 @@ KILLED_BY = {
     "region_quorum_too_large": "linearizable_requests_survive_the_loss_of_any_region",
     "region_quorum_too_small": "no_region_has_a_global_quorum_by_itself",
     "region_counts_late": "a_new_region_counts_from_the_start_of_its_move",
+    "recover_ignores_survivors": "a_read_after_recover_asks_all_survivors",
     "recover_reads_majority": "a_global_read_after_recover_asks_all_survivors",
     "split_any_meeting_counts": "lost_members_that_return_do_not_serve",
     "split_survivor_believed": "lost_members_that_return_do_not_serve",
