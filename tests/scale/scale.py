@@ -4,18 +4,21 @@ The campaign measures the idle cluster. Under a light load of ordinary and clust
 member, kills a member and its rack, restarts them, joins a tenth more nodes, and lets as many others leave. It fails
 if a healthy member is declared dead or fails a request, a client makes no progress, the history is wrong, or the time
 is up.
+
+The failures meet the default request timeout. For the membership changes, it grows with the nodes that share a core.
 """
 
 import argparse
 import binascii
 import bisect
+import math
 import os
 import random
 import time
 
 from chaos.audit import Audit
 from chaos.client import ERRORS, OK, Link
-from chaos.support.checks import check, count
+from chaos.support.checks import check, check_equal, count
 from chaos.support.processes import read_text, spawn
 from chaos.support.resp import Error
 from chaos.workload import Load
@@ -26,7 +29,11 @@ from tests.support.cases import main
 CLIENTS = 4  # Of each kind.
 PACE_S = 0.1
 REQUESTS = 10  # Each client completes so many after each step.
-TIMEOUT_S = 3
+DEFAULT_TIMEOUT_MS = 1000  # Of request-timeout-ms.
+TIMEOUTS = 3  # A reply may take this many times request-timeout-ms.
+# Excuse: In the scale test, the request timeout during joins and leaves is 100 ms for each node that shares a core, if
+# that exceeds the default. All members work on each new configuration at once, so a request waits for their turns.
+TIMEOUT_MS_PER_NODE = 100
 POLL_S = 0.5
 PROGRESS_S = 10
 REDIRECTS_MAX = 5
@@ -36,15 +43,15 @@ SLOTS = 16384
 class SlotLink:
     """Takes the place of a Link, and sends each command to the node that the slot map names."""
 
-    def __init__(self, seed):
-        self.seed = (seed.host, seed.cluster_port)
+    def __init__(self, seed, timeout):
+        self.seed, self.timeout = (seed.host, seed.cluster_port), timeout
         self.links, self.owners = {}, {}
         self.mapped_ns = 0  # When the slot map was requested. The connections are younger.
         self.visits = []  # For each command that was sent: the time, the host, and `mapped_ns`.
 
     def link(self, address):
         self.visits.append((time.monotonic_ns(), address[0], self.mapped_ns))
-        return self.links.setdefault(address, Link(*address, "", TIMEOUT_S))
+        return self.links.setdefault(address, Link(*address, "", self.timeout))
 
     def connect(self):
         if not self.owners:
@@ -79,11 +86,11 @@ class SlotLink:
         self.links, self.owners = {}, {}
 
 
-def make_load(nodes, seed):
+def make_load(nodes, seed, timeout):
     """Return a load whose first CLIENTS clients roam among `nodes`, while the others follow the slot map."""
-    load = Load(nodes, seed, timeout=TIMEOUT_S, pace_s=PACE_S, homes=[None] * CLIENTS + [0] * CLIENTS)
+    load = Load(nodes, seed, timeout=timeout, pace_s=PACE_S, homes=[None] * CLIENTS + [0] * CLIENTS)
     for client in load.clients[CLIENTS:]:
-        client.session.links = [SlotLink(client.random.choice(nodes))]
+        client.session.links = [SlotLink(client.random.choice(nodes), timeout)]
         client.kinds = [kind for kind in client.kinds if kind != "bank"]  # The accounts are in several slots.
     return load
 
@@ -105,7 +112,11 @@ class Campaign:
         self.paused, *others = [node for node in nodes if node not in self.rack]
         changes = max(1, len(nodes) // 10)
         self.leavers, self.steady = others[:changes], others[changes:]
-        self.load = make_load(self.steady, options.seed)
+        self.timeout_ms = int(fleet.options.get("request-timeout-ms", DEFAULT_TIMEOUT_MS))
+        nodes_per_core = (len(nodes) + changes) / len(os.sched_getaffinity(0))
+        self.change_timeout_ms = max(self.timeout_ms, round(TIMEOUT_MS_PER_NODE * nodes_per_core))
+        self.changes_ns = math.inf  # When the membership changes began.
+        self.load = make_load(self.steady, options.seed, TIMEOUTS * self.change_timeout_ms / 1000)
         self.outages = Outages()
 
     def say(self, text):
@@ -187,7 +198,17 @@ class Campaign:
         self.load.start()
         self.rest()
 
+    def set_change_timeout(self):
+        self.say(f"  request-timeout-ms is {self.change_timeout_ms} from now on")
+        self.changes_ns = time.monotonic_ns()
+        self.fleet.options["request-timeout-ms"] = self.change_timeout_ms
+        for node in self.fleet.nodes:
+            link = node.link()
+            check_equal(link.call("CONFIG", "SET", "request-timeout-ms", self.change_timeout_ms), "OK", node.name)
+            link.close()
+
     def join(self):
+        self.set_change_timeout()
         for _ in self.leavers:
             self.fleet.join(self.steady[0])
             self.outages.begin(self.fleet.nodes[-1:], is_failure=False)
@@ -209,11 +230,12 @@ class Campaign:
             node.wait_end()
 
     def check_failures(self):
-        """Fail if a request has failed although its node was healthy."""
+        """Fail if a request has failed or was late although its node was healthy."""
         for client in self.load.clients:
             session = client.session
             for (invoked, answered, node, _, outcome), operation in zip(session.rows, session.operations):
-                if outcome == OK:
+                timeout_ms = self.timeout_ms if answered < self.changes_ns else self.change_timeout_ms
+                if outcome == OK and answered - invoked <= TIMEOUTS * timeout_ms * 10**6:
                     continue
                 link = session.links[node]
                 host, mapped = link.last_visit(answered) if isinstance(link, SlotLink) else (link.address[0], invoked)
