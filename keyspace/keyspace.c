@@ -421,6 +421,11 @@ void keyspace_set_write_stall(struct keyspace *keyspace, enum write_stall write_
     write_stall_set(&keyspace->env, write_stall);
 }
 
+void keyspace_set_unwritten(struct keyspace *keyspace, uint64_t bytes)
+{
+    keyspace->env.unwritten_bytes = bytes;
+}
+
 void keyspace_set_disk_free(struct keyspace *keyspace, struct now now, uint64_t free_bytes)
 {
     env_set_now(&keyspace->env, now);

@@ -104,6 +104,8 @@ void keyspace_on_options_changed(struct keyspace *keyspace, struct now now,
 void keyspace_note_small_request(struct keyspace *keyspace);
 /* Record whether the storage engine currently delays or stops writes. */
 void keyspace_set_write_stall(struct keyspace *keyspace, enum write_stall write_stall);
+/* Record how many bytes of closed commits wait to be written to the store. */
+void keyspace_set_unwritten(struct keyspace *keyspace, uint64_t bytes);
 /* Record the free space of this node's disk in bytes, for eviction; UINT64_MAX: it is unknown. */
 void keyspace_set_disk_free(struct keyspace *keyspace, struct now now, uint64_t free_bytes);
 /* Return true if eviction is freeing space on this node's disk, for at most 30 seconds in a row. */

@@ -346,6 +346,7 @@ static void dispatch(struct node *node, const struct event *event)
         on_batch_end(node);
         return;
     case EVENT_TIMER:
+        keyspace_set_unwritten(node->env.keyspace, event->timer.unwritten_bytes);
         timers_run(node->env.timers, now);
         shutdown_step(node);
         return;

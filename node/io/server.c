@@ -605,7 +605,8 @@ static void end_batches(struct server *server)
 {
     step_deferred(server);
     if (timer_is_due(server)) {
-        struct event event = {.type = EVENT_TIMER};
+        struct event event = {.type = EVENT_TIMER,
+                              .timer.unwritten_bytes = disk_unwritten_bytes(&server->disk)};
         step_all(server, &event);
     }
     for (int round = 0; round < ROUNDS_MAX && server->has_stepped; round++) {

@@ -65,6 +65,7 @@ struct env {
 
     /* Load, by which background work throttles itself: backpressure.h. */
     enum write_stall write_stall;
+    uint64_t unwritten_bytes;   /* Of closed commits, when the timers last fired. */
     size_t requests_in_flight;  /* The number that this node coordinates. */
     uint64_t last_request_ns;   /* When a client or another coordinator last sent a request. */
     struct hedge_budget hedges; /* snitch.h */

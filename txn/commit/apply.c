@@ -18,6 +18,8 @@ enum {
     /* They also pass after so many keys of a large entry. Applying a key takes several times as
      * long as checking it. */
     SLICE_ITEMS_MAX = VOTER_ITEMS_PER_TURN / 2,
+    UNWRITTEN_BYTES_MAX = 128 * 1024, /* A thread writes so many in a few milliseconds. */
+    PAUSE_NS_PER_ITEM = 32000,        /* Several times what that thread needs for a key. */
 };
 
 static struct entry_part *part_at(struct list *link)
@@ -316,6 +318,17 @@ static bool is_large(const struct entry *entry)
                                       txn_is_bulk(txn_cost(part_at(entry->parts.next)->count, 0)));
 }
 
+/* End a turn that has applied `count` items. The event loop applies keys faster than another thread
+ * can write them, and the commits of small requests queue behind them. While that thread is behind,
+ * the entry therefore pauses. It does not wait for the disk, because the other replicas need its
+ * dots even if this disk hangs. */
+static void end_turn(struct txn_voter *voter, struct entry *entry, uint32_t count)
+{
+    bool is_behind = voter->env->unwritten_bytes > UNWRITTEN_BYTES_MAX;
+
+    voter_run_after(voter, entry, is_behind ? (uint64_t)count * PAUSE_NS_PER_ITEM : 0);
+}
+
 static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
 {
     const struct attempt_header header = entry->decoded;
@@ -339,7 +352,7 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
             bool ends_slice =
                 count == SLICE_ITEMS_MAX || (count > 0 && has_caught_up_with_reads(voter, part, i));
             if ((is_sliced && ends_slice) || size >= TURN_SIZE_MAX) {
-                voter_run_later(voter, entry);
+                end_turn(voter, entry, count);
                 return;
             }
             if (!apply_item(voter, part, &header.groups[item->it.group], item)) {
@@ -356,7 +369,7 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
     /* Several messages with further dots can arrive together, and each would apply a slice at once.
      * An entry that is queued does nothing until its next turn. */
     if (is_sliced && count > 0 && entry->unfinished_count >= SLICE_ITEMS_MAX) {
-        voter_run_later(voter, entry);
+        end_turn(voter, entry, count);
     }
 }
 

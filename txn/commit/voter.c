@@ -113,7 +113,7 @@ static void on_work(void *context, struct timer *timer)
         list_remove(first);
         run(voter, CONTAINER_OF(first, struct entry, runnable));
         if (first == last) {
-            break; /* Entries that were queued meanwhile wait for the next turn. */
+            return; /* Entries that were queued meanwhile have set the time of the next turn. */
         }
     }
     if (!list_empty(&voter->runnable)) {

@@ -8,10 +8,15 @@
 
 void voter_run_later(struct txn_voter *voter, struct entry *entry)
 {
+    voter_run_after(voter, entry, 0);
+}
+
+void voter_run_after(struct txn_voter *voter, struct entry *entry, uint64_t pause_ns)
+{
     if (list_empty(&entry->runnable)) {
         list_push_back(&voter->runnable, &entry->runnable);
     }
-    timer_set_by(voter->env->timers, &voter->work, voter->env->now.ns + 1);
+    timer_set_by(voter->env->timers, &voter->work, voter->env->now.ns + 1 + pause_ns);
 }
 
 bool voter_may_run(const struct entry *entry)

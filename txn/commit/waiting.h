@@ -16,6 +16,8 @@ enum { VOTER_ITEMS_PER_TURN = 256 };
 
 /* Have the voter continue with an entry on its next turn. */
 void voter_run_later(struct txn_voter *voter, struct entry *entry);
+/* The same, but that turn comes only after `pause_ns`, unless another entry needs it earlier. */
+void voter_run_after(struct txn_voter *voter, struct entry *entry, uint64_t pause_ns);
 /* Return false if the entry waits for a record, for a lock or for the voter's next turn. */
 bool voter_may_run(const struct entry *entry);
 

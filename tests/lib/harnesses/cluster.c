@@ -759,8 +759,9 @@ bool cluster_step(struct cluster *cluster, uint64_t until_ns)
         return true;
     }
     host->fired_ns = cluster->now_ns = MAX(cluster->now_ns, host->deadline_ns);
-    cluster_deliver(cluster, (unsigned)(host - cluster->hosts),
-                    &(struct event){.type = EVENT_TIMER});
+    cluster_deliver(
+        cluster, (unsigned)(host - cluster->hosts),
+        &(struct event){.type = EVENT_TIMER, .timer.unwritten_bytes = host->unwritten_bytes});
     return true;
 }
 

@@ -40,11 +40,12 @@ struct host {
     struct buf admission;           /* The reply to RF.JOIN, for a start on an empty directory. */
     struct last_commit last_commit; /* What the next process finds in shared memory. */
     uint64_t sync_ns, scan_ns, read_ns, drop_ns;
-    uint64_t turn_ns;       /* Events are handled at multiples of this time, or at once if 0. */
-    uint32_t spare_us;      /* As in struct event. With 0, the node counts as saturated. */
-    int64_t skew_ms;        /* The error of the wall clock. */
-    uint8_t feature_level;  /* The highest one that the next process supports. */
-    uint64_t busy_until_ns; /* Events and timers wait until then. */
+    uint64_t turn_ns;         /* Events are handled at multiples of this time, or at once if 0. */
+    uint32_t spare_us;        /* As in struct event. With 0, the node counts as saturated. */
+    uint64_t unwritten_bytes; /* As in struct event_timer. */
+    int64_t skew_ms;          /* The error of the wall clock. */
+    uint8_t feature_level;    /* The highest one that the next process supports. */
+    uint64_t busy_until_ns;   /* Events and timers wait until then. */
 
     struct node *core; /* NULL while no process runs. */
     char fatal[512];   /* Why the last process failed, or "". */

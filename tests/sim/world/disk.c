@@ -699,6 +699,11 @@ void disk_close(struct sim *sim, unsigned index)
     }
 }
 
+uint64_t disk_queued_bytes(const struct sim *sim, unsigned index)
+{
+    return commit_queue_bytes(&sim->nodes[index].disk->queue);
+}
+
 /* Record how far the commits of a process had come when it exited. */
 static void mark_crash(struct sim *sim, const struct sim_node *node, bool power)
 {

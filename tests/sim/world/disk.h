@@ -55,6 +55,8 @@ void disk_note_batch_closed(struct sim *sim, unsigned index);
 /* Write the closed commits of a running node at once, so that its store is what a snapshot would
  * hold. Return false if the disk hangs, or if the write has failed and ended the process. */
 bool disk_catch_up(struct sim *sim, unsigned index);
+/* Return the memory of the closed commits that a running node has not written yet. */
+uint64_t disk_queued_bytes(const struct sim *sim, unsigned index);
 /* Write all closed commits at once, as a process does before it exits by itself. */
 void disk_write_all(struct sim *sim, unsigned index);
 /* Sync the store and note that in the commit marker, as a graceful stop does. */

@@ -514,7 +514,8 @@ static void timer_run(struct sim *sim, struct sim_event *event)
     if (!node_postpones(sim, node, event)) {
         /* The next deadline must be scheduled even if it is equal. */
         node->deadline_ns = UINT64_MAX;
-        struct event timer = {.type = EVENT_TIMER};
+        struct event timer = {.type = EVENT_TIMER,
+                              .timer.unwritten_bytes = disk_queued_bytes(sim, node->index)};
         node_deliver(sim, node->index, &timer);
     }
 }

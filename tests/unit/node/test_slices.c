@@ -95,6 +95,37 @@ TEST(a_large_transaction_is_checked_and_applied_in_slices)
     cluster_release(&cluster);
 }
 
+/* Return how long a large transaction takes while each node's store lacks so many bytes. */
+static uint64_t transaction_ns(uint64_t unwritten_bytes)
+{
+    start(16);
+    for (unsigned i = 0; i < NODES; i++) {
+        cluster.hosts[i].unwritten_bytes = unwritten_bytes;
+    }
+    uint64_t began_ns = cluster.now_ns;
+    struct resp_value reply =
+        cluster_call(&cluster, 0, 0,
+                     "EVAL \"for key = 1, %d do redis.call('SET', key, 1) end return 1\" 0", KEYS);
+    ck_assert_int_eq(reply.integer, 1);
+    for (unsigned i = 0; i < NODES; i++) {
+        /* This command waits until the keys are applied. */
+        ck_assert_int_eq(cluster_call(&cluster, i, 0, "DBSIZE").integer, KEYS);
+    }
+    uint64_t took_ns = cluster.now_ns - began_ns;
+    cluster_release(&cluster);
+    return took_ns;
+}
+
+TEST(a_large_transaction_slows_down_while_the_store_is_behind_but_does_not_wait_for_it)
+{
+    enum { LIMIT_BYTES = 128 * 1024 };
+    uint64_t usual_ns = transaction_ns(0), slow_ns = transaction_ns(LIMIT_BYTES + 1);
+
+    ck_assert_uint_eq(transaction_ns(LIMIT_BYTES), usual_ns);
+    ck_assert_uint_gt(slow_ns, usual_ns + 50 * NS_PER_MS);
+    ck_assert_uint_lt(slow_ns, usual_ns + 250 * NS_PER_MS);
+}
+
 /* Without a reservation, a node of 2.2 would fail the requests that wait for the commit's locks. */
 TEST(a_large_commit_reserves_its_keys_only_while_a_node_may_run_2_2)
 {
@@ -379,6 +410,7 @@ UNIT_MAIN(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass,
           the_scripts_of_readers_give_each_other_no_time,
           a_script_gains_time_unless_its_transaction_has_a_read_only_key,
           declared_keys_give_a_reader_no_time, a_large_transaction_is_checked_and_applied_in_slices,
+          a_large_transaction_slows_down_while_the_store_is_behind_but_does_not_wait_for_it,
           a_reader_cannot_keep_a_writer_waiting_with_a_loop_over_new_keys,
           the_tombstones_of_one_partition_are_collected_in_slices,
           tiny_keys_make_room_in_few_transactions_and_with_small_samples)
