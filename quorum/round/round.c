@@ -398,20 +398,16 @@ static uint32_t congested_replicas(const struct round *round, const struct messa
                     : 0;
 }
 
-/* Return true if a repair first goes to `replica` without its values. That is worth a round trip if
- * the link is full. With R < W, every read repairs, although the replicas usually agree, so a slow
- * link is reason enough. */
+/* Return true if a repair first goes to `replica` without its values. On a slow link, that is worth
+ * a round trip even while the link is idle. The replica often has the values, and may even be their
+ * source. A needless copy would delay this read, and every large message behind it, for seconds. */
 static bool omits_values(const struct round *round, unsigned replica)
 {
     uint64_t size = repair_size(round->write.message);
 
-    if (size == 0 ||
-        !mask_has(upload_slow_replicas(round->rounds->env, round->options.partition, size),
-                  replica)) {
-        return false;
-    }
-    return mask_has(congested_replicas(round, round->write.message), replica) ||
-           round->r.needed[0] < round->w.needed[0];
+    return size > 0 &&
+           mask_has(upload_slow_replicas(round->rounds->env, round->options.partition, size),
+                    replica);
 }
 
 /* Return the form of the write that `replica` gets first. It is valid during this step. */

@@ -998,6 +998,23 @@ TEST(a_repair_on_a_slow_link_omits_a_value_that_the_replica_has)
     world_free(world);
 }
 
+/* The coordinator has missed the write. Its own links are idle while it fetches the value. */
+TEST(a_repair_does_not_return_a_value_to_its_source)
+{
+    enum { VALUE_SIZE = 3000000 };
+    unsigned host = (find_outsider() + 1) % NODES_COUNT;
+    struct world *world = world_new(LINEARIZABLE);
+
+    miss_write(world, host, "SET k ~3000000");
+    world->thin_host = host;
+    uint64_t before = world->sent_size;
+    run_command(world, host, "GET k =3000000");
+    run_seconds(world, 10);
+    ck_assert_uint_ge(world->thin_size, VALUE_SIZE);
+    ck_assert_uint_lt(world->sent_size - before - world->thin_size, VALUE_SIZE);
+    world_free(world);
+}
+
 TEST(the_window_follows_the_link)
 {
     struct world *world = world_new(LINEARIZABLE);
@@ -1044,7 +1061,7 @@ TEST(a_cluster_of_release_2_1_uses_pages)
 UNIT_MAIN(receipts_do_not_fill_a_link, a_page_of_keys_waits_for_its_reads,
           a_write_does_not_wait_behind_an_upload_that_began_during_its_query,
           a_repair_on_a_slow_link_omits_a_value_that_the_replica_has,
-          a_conflict_does_not_repeat_an_upload,
+          a_repair_does_not_return_a_value_to_its_source, a_conflict_does_not_repeat_an_upload,
           a_value_that_a_conflict_has_changed_is_uploaded_again,
           a_forwarded_write_does_not_wait_behind_uploads, read_repairs_do_not_pile_up,
           unacknowledged_read_repairs_do_not_pile_up,
