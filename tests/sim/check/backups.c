@@ -19,7 +19,7 @@
 #include "tests/sim/world/state.h"
 
 enum { BACKUPS_MAX = 40 };
-enum { STARTED_MS = 3000 }; /* Without faults, a new cluster serves by this time. */
+enum { STARTED_MS = 3000 }; /* All initial members serve within this time of the first. */
 
 /* A key of a backup. */
 struct item {
@@ -621,9 +621,15 @@ static bool must_be_possible(struct sim *sim, uint64_t left_out)
         must_serve |= refusals_are_failures(
             sim, i, &(struct command){.kind = COMMAND_OTHER, .sent_ns = sim->now_ns});
     }
+    /* Excuse: A backup may be impossible for STARTED_MS after the cluster has formed, which faults
+     * can delay. The members begin to serve one after another. A request can wait for them, but a
+     * snapshot is of one moment. */
+    if (sim->now_ns < refusals_formed_ns(sim) + STARTED_MS * NS_PER_MS) {
+        return false;
+    }
     /* After convergence, faults/recover.h may destroy most members, even in a run without faults.
      */
-    return must_serve && sim->now_ns >= STARTED_MS * NS_PER_MS && !sim->converged;
+    return must_serve && !sim->converged;
 }
 
 static void run_step(struct sim *sim, struct sim_event *event)

@@ -342,6 +342,11 @@ static struct request request_of(const struct sim *sim, unsigned node,
     return (struct request){node, command, partitions != 0 ? partitions : UINT32_MAX};
 }
 
+uint64_t refusals_formed_ns(const struct sim *sim)
+{
+    return sim->refusals->formed_ns;
+}
+
 bool refusals_are_failures(struct sim *sim, unsigned node, const struct command *command)
 {
     const struct request request = request_of(sim, node, command);
