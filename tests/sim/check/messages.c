@@ -23,6 +23,7 @@ struct message_client {
     unsigned series;                /* A publisher: of the command in flight. */
     int64_t received[SERIES_COUNT]; /* A subscriber: the highest numbers, */
     int64_t counts[SERIES_COUNT];   /* and how many messages were not those of the victim. */
+    int64_t unawaited;              /* The last PUBLISH that did not wait for its node, or 0. */
 };
 
 struct sim_messages {
@@ -108,6 +109,20 @@ static void watch_victim(struct sim *sim)
         }
         messages->changed_ns[i] = link->changed_ns;
         watch_silenced_nodes(sim, i);
+    }
+}
+
+/* Excuse: On a link with a limited rate, a message can wait for more than 200 ms behind other data.
+ * PUBLISH does not wait for a node that has been so slow, and a later message may overtake it
+ * there. It must still arrive exactly once. */
+static void watch_slow_nodes(struct sim *sim, unsigned publisher)
+{
+    struct sim_messages *messages = sim->messages;
+
+    for (unsigned i = 0; sim->swarm.link_bytes_per_s > 0 && i < sim->swarm.shape.nodes; i++) {
+        if (sim->nodes[publisher].core->barriers.peers[i].is_slow) {
+            messages->connections[2 * i].unawaited = messages->acknowledged[RELAY];
+        }
     }
 }
 
@@ -203,7 +218,8 @@ static void on_message(struct sim *sim, unsigned index, const struct resp_value 
                            subject_of_name(sim, (char[]){(char)('0' + series), '\0'}),
                            .from_ns = (uint64_t)imaxabs(sent_ns)};
     late.subject.nodes = sent_ns > 0 ? 1U << sim->swarm.victim : ~(1U << sim->swarm.victim);
-    if (number <= connection->received[series] && (sent_ns == 0 || !excuses_allow(sim, &late))) {
+    if (number <= connection->received[series] &&
+        (series == RELAY ? number > connection->unawaited : !excuses_allow(sim, &late))) {
         sim_fail(sim, CHECK_MESSAGES,
                  "the subscriber of n%u has received %" PRId64 " after %" PRId64
                  " on channel %" PRId64,
@@ -237,6 +253,9 @@ static void on_reply(struct sim *sim, unsigned index, const struct resp_value *r
     } else {
         messages->acknowledged[connection->series]++;
         messages->is_relaying &= connection->series != RELAY;
+        if (connection->series == RELAY) {
+            watch_slow_nodes(sim, index / 2);
+        }
         if (connection->series == RELAY && !sim->faults_ended && prng_chance(&messages->prng, 2)) {
             sim_cancel(sim, &messages->step); /* The next message may overtake this one. */
             sim_after(sim, &messages->step, 0);
