@@ -180,9 +180,13 @@ uint64_t keyspace_hlc(const struct keyspace *keyspace)
 bool keyspace_idle(const struct keyspace *keyspace)
 {
     return keyspace->env.requests_in_flight == 0 && txn_protocol_is_idle(&keyspace->txn) &&
-           txn_scheduler_is_idle(&keyspace->scheduler) && keyspace->vnode.store.loads_count == 0 &&
-           keyspace->vnode.commit.waiters_count == 0 && key_scans_is_idle(&keyspace->key_scans) &&
+           txn_scheduler_is_idle(&keyspace->scheduler) && key_scans_is_idle(&keyspace->key_scans) &&
            dbsize_is_idle(&keyspace->dbsize);
+}
+
+bool keyspace_awaits_disk(const struct keyspace *keyspace)
+{
+    return keyspace->vnode.store.loads_count > 0 || keyspace->vnode.commit.waiters_count > 0;
 }
 
 const struct dotset *keyspace_dotset(const struct keyspace *keyspace, uint16_t partition)

@@ -162,7 +162,10 @@ uint32_t keyspace_suspect_waits(const struct keyspace *keyspace);
 /* Begin a graceful shutdown. Each request in flight ends by `until_ns`, or immediately if too few
  * of its replicas remain. */
 void keyspace_drain(struct keyspace *keyspace, struct now now, uint64_t until_ns);
-/* Return true if no request, disk read or durability wait is in flight. */
+/* Return true if no request that this node coordinates is in flight. */
 bool keyspace_idle(const struct keyspace *keyspace);
+/* Return true if any work, such as that of a replica for a peer, waits for a disk read or a sync.
+ */
+bool keyspace_awaits_disk(const struct keyspace *keyspace);
 /* Return the dot set of a partition, borrowed. The simulator's checkers use it. */
 const struct dotset *keyspace_dotset(const struct keyspace *keyspace, uint16_t partition);

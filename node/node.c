@@ -121,7 +121,9 @@ static void on_batch_end(struct node *node)
 static void on_durable(struct node *node, uint64_t sequence)
 {
     durability_on_durable(&node->durability, sequence);
-    keyspace_on_durable(node->env.keyspace, node->env.now, sequence);
+    if (!shutdown_is_final(node)) { /* The remaining waiters could write after the mark. */
+        keyspace_on_durable(node->env.keyspace, node->env.now, sequence);
+    }
     topology_on_durable(&node->topology, sequence);
     actor_gc_on_durable(&node->actor_gc, sequence);
     paxos_on_durable(&node->paxos, sequence);

@@ -4,7 +4,7 @@
 #include "node/wiring.h"
 
 enum {
-    ANNOUNCE_MS = 500,     /* The longest wait for the peers to acknowledge the shutdown. */
+    ANNOUNCE_MS = 500,     /* The longest wait for the peers' acknowledgements and requests. */
     DRAIN_MS = 5000,       /* The longest wait for requests in flight. */
     REDIRECT_MS = 1000,    /* The longest wait for cluster clients to move to other nodes. */
     CLIENT_QUIET_MS = 100, /* A cluster client that is quiet for this long has moved. */
@@ -16,9 +16,11 @@ static uint64_t elapsed_ms(const struct node *node)
     return node_env_since_ms(&node->env, node->shutdown.began_ns);
 }
 
-static bool peers_have_acknowledged(const struct node *node)
+/* Return whether the live peers know of the shutdown, and have the answers to their requests. They
+ * go on writing to this replica, so under a steady load some write always waits for a sync. */
+static bool peers_are_done(const struct node *node)
 {
-    bool all = true;
+    bool all = !keyspace_awaits_disk(node->env.keyspace);
 
     for (uint16_t i = 0; i < node->members.count; i++) {
         const struct link_peer *peer = &node->links.peers[i];
@@ -38,7 +40,7 @@ static bool clients_have_moved(const struct node *node)
 static bool is_drained(const struct node *node)
 {
     return clients_are_idle(node->clients) && keyspace_idle(node->env.keyspace) &&
-           peers_have_acknowledged(node) &&
+           peers_are_done(node) &&
            (!pubsub_bus_is_busy(&node->bus) || elapsed_ms(node) >= DRAIN_MS);
 }
 
