@@ -186,7 +186,8 @@ bool keyspace_idle(const struct keyspace *keyspace)
 
 bool keyspace_awaits_disk(const struct keyspace *keyspace)
 {
-    return keyspace->vnode.store.loads_count > 0 || keyspace->vnode.commit.waiters_count > 0;
+    return keyspace->vnode.store.loads_count > 0 || keyspace->vnode.commit.waiters_count > 0 ||
+           key_scans_await_disk(&keyspace->key_scans);
 }
 
 const struct dotset *keyspace_dotset(const struct keyspace *keyspace, uint16_t partition)

@@ -333,7 +333,12 @@ void key_scans_release(struct key_scans *scans)
 
 bool key_scans_is_idle(const struct key_scans *scans)
 {
-    return pending_first(scans->env, &REQUEST) == NULL && scans->reads.count == 0;
+    return pending_first(scans->env, &REQUEST) == NULL;
+}
+
+bool key_scans_await_disk(const struct key_scans *scans)
+{
+    return scans->reads.count > 0;
 }
 
 static void finish(struct key_scans *scans, struct scan_request *request, enum outcome outcome,

@@ -63,5 +63,7 @@ void key_scans_release(struct key_scans *scans);
  * replicas list a page, or that of a failed quorum read. */
 void key_scan_start(struct key_scans *scans, const struct list_query *query,
                     struct callback waiter);
-/* Return true if no request and no read of the store is in flight. */
+/* Return true if no request of this node is in flight. */
 bool key_scans_is_idle(const struct key_scans *scans);
+/* Return true if a read of the store is in flight, for this node or for a peer. */
+bool key_scans_await_disk(const struct key_scans *scans);

@@ -68,6 +68,26 @@ TEST(a_replica_stops_although_its_peers_keep_writing)
 }
 END_TEST
 
+TEST(a_replica_stops_although_its_peers_keep_scanning)
+{
+    start();
+    write_steadily(100);
+    cluster_run(&cluster, 100 * NS_PER_MS);
+    cluster.hosts[STOPPED].scan_ns = 20 * NS_PER_MS;
+    for (unsigned ms = 0; ms < 700; ms++) {
+        if (ms == 100) {
+            cluster_deliver(&cluster, STOPPED, &(struct event){.type = EVENT_STOP});
+        }
+        cluster_send(&cluster, ms % 2, cluster_connect(&cluster, ms % 2, LISTENER_STANDALONE),
+                     bytes_of("KEYS none\r\n"));
+        cluster_run(&cluster, NS_PER_MS);
+    }
+    ck_assert_ptr_null(cluster.hosts[STOPPED].core);
+    ck_assert_str_eq(cluster.hosts[STOPPED].fatal, "");
+    cluster_release(&cluster);
+}
+END_TEST
+
 TEST(a_replica_stops_as_soon_as_it_has_answered_its_peers)
 {
     start();
@@ -81,4 +101,5 @@ TEST(a_replica_stops_as_soon_as_it_has_answered_its_peers)
 END_TEST
 
 UNIT_MAIN(a_replica_stops_although_its_peers_keep_writing,
+          a_replica_stops_although_its_peers_keep_scanning,
           a_replica_stops_as_soon_as_it_has_answered_its_peers)
