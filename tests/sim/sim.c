@@ -291,20 +291,29 @@ static unsigned damaged_replicas(const struct sim *sim)
     return count;
 }
 
-uint64_t sim_copying_ms(const struct sim *sim)
+/* Return the time for sending the largest store `copies` times, with so many keys per round trip.
+ */
+static uint64_t sending_ms(const struct sim *sim, unsigned copies, uint64_t chunk_keys)
 {
     const struct swarm *swarm = &sim->swarm;
     uint64_t chunk_ns = 2 * (swarm->net.high + swarm->disk_read.high + swarm->disk_sync.high);
-    /* A handoff copies from the old replicas, and then again from those that leave. */
-    unsigned copies = members_replicas_change(sim) ? 2 * swarm->shape.n : swarm->shape.n - 1;
     uint64_t records_count = 0;
 
     for (unsigned i = 0; i < swarm->shape.nodes; i++) {
         records_count = MAX(records_count, memory_keys(sim->nodes[i].storage, STORAGE_DATA));
     }
+    return records_count * copies / chunk_keys * chunk_ns / NS_PER_MS;
+}
+
+uint64_t sim_copying_ms(const struct sim *sim)
+{
+    const struct swarm *swarm = &sim->swarm;
+    /* A handoff copies from the old replicas, and then again from those that leave. */
+    unsigned copies = members_replicas_change(sim) ? 2 * swarm->shape.n : swarm->shape.n - 1;
+
     /* Excuse: The time limits for convergence and for the final reads grow by the time for copying
      * the largest store N - 1 times, or 2N times if the replicas change. */
-    return records_count * copies / swarm->transfer_chunk_keys * chunk_ns / NS_PER_MS;
+    return sending_ms(sim, copies, swarm->transfer_chunk_keys);
 }
 
 /* Run until the replicas have converged. Damaged replicas are rebuilt one at a time, so the time
@@ -318,6 +327,9 @@ static void settle(struct sim *sim)
      * restart. With slow disks, a consumer passes only a few writes with each read. */
     bool is_slow = sim->swarm.faults[FAULT_SILENT_LOSS] || scans_have_consumer(sim);
     uint64_t max_ms = (is_slow ? 4ULL : 1ULL) * SETTLE_MAX_MS + sim_copying_ms(sim);
+    /* Excuse: The limit grows by a round trip per record if the cache is smaller than the 1 MB that
+     * the program accepts. A pull sends only cached records, and so may carry one at a time. */
+    max_ms += sim->swarm.cache_bytes < 1 << 20 ? sending_ms(sim, 1, 1) : 0;
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
     unsigned damaged_min = damaged_replicas(sim);
     bool has_recovered = false;
