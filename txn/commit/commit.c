@@ -954,6 +954,20 @@ static bool awaits_unreachable_voter(struct transaction *txn, const struct attem
     return false;
 }
 
+/* Return true if a voter has reported a conflict that the others will probably report too. The copy
+ * of a voter with a full disk is behind, and no repair helps it. Its no says nothing about the
+ * others, and would end every further attempt as well. */
+static bool expects_conflict(const struct transaction *txn)
+{
+    for (unsigned i = 0; txn->reason == OUTCOME_CONFLICT && i < txn->header.voters_count; i++) {
+        if ((txn->votes[i] & SAID_NO) != 0 &&
+            disk_space_at(txn->protocol->env, txn->header.voters[i].member, false /* deletes */)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Count the votes on the latest part. Return false if more are needed. Otherwise the attempt has
  * either returned to SENDING with a quorum of yes from every partition, or has its `failure` set.
  *
@@ -974,8 +988,7 @@ static bool count_votes(struct transaction *txn)
         txn->result.partition = (hopeless != NULL ? hopeless : lacking)->partition;
         /* The missing voters could still make a quorum, so they are awaited. After a conflict they
          * are awaited only briefly, because they will probably report it too. */
-        if (hopeless == NULL &&
-            !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
+        if (hopeless == NULL && !(has_answers && expects_conflict(txn) && are_late(txn))) {
             /* If a voter has dropped out that a new attempt could use, that attempt may be quicker
              * than the wait for a slow voter. */
             bool has_spare = txn->has_left_voter || has_any(txn, IS_SPARE);
