@@ -600,6 +600,18 @@ static bool knows_latest_placement(const struct sim *sim, unsigned node)
     return true;
 }
 
+static bool suspects_loss(const struct sim *sim, unsigned node)
+{
+    const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
+
+    for (uint16_t p = 0; p < sim->swarm.partitions; p++) {
+        if (keyspace_transfer_reason(keyspace, p) == TRANSFER_SUSPECT) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return whether every node that serves is a source, and one of them must serve its clients. */
 static bool must_be_possible(struct sim *sim, uint64_t left_out)
 {
@@ -616,6 +628,12 @@ static bool must_be_possible(struct sim *sim, uint64_t left_out)
         /* Excuse: A backup may be impossible at a moment at which a node has yet to learn of a
          * move. A request makes such a node fetch the placement, but a snapshot cannot. */
         if (!knows_latest_placement(sim, i)) {
+            return false;
+        }
+        /* Excuse: If a disk has silently lost a write that other replicas had missed, those cannot
+         * tell who has lost it, and count toward no quorum until they have copied the partition. A
+         * backup may be impossible meanwhile. */
+        if (sim->swarm.faults[FAULT_SILENT_LOSS] && suspects_loss(sim, i)) {
             return false;
         }
         must_serve |= refusals_are_failures(
