@@ -11,12 +11,14 @@ void key_sample_init(struct key_sample *sample)
     *sample = (struct key_sample){.hash_max = UINT64_MAX};
     buf_init(&sample->keys, SIZE_MAX);
     map_init(&sample->hashes);
+    map_init(&sample->deleted);
 }
 
 void key_sample_release(struct key_sample *sample)
 {
     buf_release(&sample->keys);
     map_release(&sample->hashes);
+    map_release(&sample->deleted);
 }
 
 bool key_sample_has_all(const struct key_sample *sample)
@@ -71,6 +73,7 @@ static void halve(struct key_sample *sample)
 void key_sample_add(struct key_sample *sample, struct sampled_key key)
 {
     ASSERT(key.database < OPTIONS_DATABASES_COUNT);
+    (void)map_remove(&sample->deleted, hash_seeded(key.name, key.database));
     key.is_first = sample->first_counts[key.database] < KEY_SAMPLE_FIRST_COUNT;
     if (!put(sample, &key)) {
         return;
@@ -79,4 +82,18 @@ void key_sample_add(struct key_sample *sample, struct sampled_key key)
     if (sample->hashes.count > KEY_SAMPLE_COUNT_MAX || sample->keys.size > SIZE_MAX_BYTES) {
         halve(sample);
     }
+}
+
+void key_sample_delete(struct key_sample *sample, unsigned database, struct bytes name)
+{
+    uint64_t hash = hash_seeded(name, database);
+
+    if (map_get(&sample->hashes, hash) != NULL) {
+        (void)map_set(&sample->deleted, hash, sample);
+    }
+}
+
+bool key_sample_is_deleted(const struct key_sample *sample, const struct sampled_key *key)
+{
+    return map_get(&sample->deleted, hash_seeded(key->name, key->database)) != NULL;
 }

@@ -19,8 +19,9 @@ struct sampled_key {
 };
 
 struct key_sample {
-    struct buf keys;   /* Encoded, in the order in which they were added. */
-    struct map hashes; /* The set of their hashes. */
+    struct buf keys;    /* Encoded, in the order in which they were added. */
+    struct map hashes;  /* The set of their hashes. */
+    struct map deleted; /* The hashes of those that the loader has deleted since. */
     uint64_t hash_max;
     uint8_t first_counts[OPTIONS_DATABASES_COUNT];
 };
@@ -31,6 +32,10 @@ void key_sample_init(struct key_sample *sample);
 void key_sample_release(struct key_sample *sample);
 /* Offer a key, which is copied if it is taken. A key that the sample has is ignored. */
 void key_sample_add(struct key_sample *sample, struct sampled_key key);
+/* Mark a key as deleted until it is offered again. A key that the sample lacks is ignored. */
+void key_sample_delete(struct key_sample *sample, unsigned database, struct bytes name);
+/* Return true if a key of the sample is marked as deleted. */
+bool key_sample_is_deleted(const struct key_sample *sample, const struct sampled_key *key);
 /* Return true if the sample has every key that was offered. */
 bool key_sample_has_all(const struct key_sample *sample);
 /* Read the next key of a reader of `keys`, whose bytes it borrows. Return false at the end. */

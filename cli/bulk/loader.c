@@ -1062,6 +1062,11 @@ void loader_expect_key(struct loader *loader, const struct rdb_record *record)
     }
 }
 
+void loader_expect_deletion(struct loader *loader, unsigned database, struct bytes key)
+{
+    key_sample_delete(&loader->sample, database, key);
+}
+
 struct read_back {
     struct loader *loader;
     struct buf lost;         /* The keys that are gone, encoded as in the sample. */
@@ -1188,8 +1193,10 @@ static bool read_back(struct loader *loader, struct redis_client *source)
     for (struct reader in = reader_of(keys); key_sample_next(&in, &key);) {
         const struct bytes argv[] = {BYTES_LITERAL("EXISTS"), key.name};
         size_t end = keys.size - reader_left(&in);
-        (void)loader_ask(loader, key.database, argv, ARRAY_COUNT(argv),
-                         (struct bytes){keys.data + start, end - start}, &answer);
+        if (!key_sample_is_deleted(&loader->sample, &key)) {
+            (void)loader_ask(loader, key.database, argv, ARRAY_COUNT(argv),
+                             (struct bytes){keys.data + start, end - start}, &answer);
+        }
         start = end;
     }
     if (loader_flush(loader) && back.lost.size > 0) {

@@ -141,6 +141,8 @@ const struct capacity *loader_capacity(const struct loader *loader);
 /* Declare that the key of `record`, which has not expired, is about to be written. Report
  * it if loader_expires_early. */
 void loader_expect_key(struct loader *loader, const struct rdb_record *record);
+/* Declare that a key is about to be deleted, so that loader_verify does not take it for lost. */
+void loader_expect_deletion(struct loader *loader, unsigned database, struct bytes key);
 /* Declare that any key in the databases with these bits may have been written. */
 void loader_expect_databases(struct loader *loader, uint16_t databases);
 /* Report a failure if expected keys may have been evicted. This asks the cluster at most once a

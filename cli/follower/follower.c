@@ -90,6 +90,7 @@ static void delete_key(struct follower *follower, unsigned database, struct byte
     const struct bytes argv[] = {BYTES_LITERAL("UNLINK"), key};
 
     if ((follower->used_databases >> database & 1) != 0) {
+        loader_expect_deletion(follower->loader, database, key);
         (void)loader_send(follower->loader, database, argv, ARRAY_COUNT(argv));
     }
 }

@@ -151,7 +151,11 @@ class Operator:
         self.replace_program(chaos, index, program, action, take_down, admit)
         if index == 0 and chaos.copies:
             for tool in chaos.copies.tools():
-                chaos.kill_tool(tool, chaos.random.choice((signal.SIGTERM, signal.SIGKILL)))
+                number = chaos.random.choice((signal.SIGTERM, signal.SIGKILL))
+                # Excuse: A follower of the earlier release is killed, and never interrupted under load. Up to 2.2, it
+                # could take a key for lost that it had deleted, and then marked its target as incomplete.
+                is_earlier = tool in chaos.copies.followers and action.startswith("upgraded")
+                chaos.kill_tool(tool, signal.SIGKILL if is_earlier else number)
             wait_until(lambda: not any(tool.is_killed for tool in chaos.copies.tools()), "the tools are restarted", 300)
             chaos.wait_increments(1)
 

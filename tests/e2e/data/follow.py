@@ -15,6 +15,7 @@ from chaos.support.cluster import Cluster
 from chaos.support.processes import exit_of, read_text, run, spawn, start_redis, stop
 from chaos.support.resp import Connection, Error, served
 from chaos.support.waiting import wait_until
+from tests.e2e.data.backup import proxy
 from tests.e2e.data.migrate import FAR_MS, LIBRARY, World, contents, fill
 from tests.support.cases import arguments, main, run_cases, run_steps
 
@@ -543,6 +544,23 @@ def a_restart_of_redis_is_noticed(source, _):
         stop(redis)
 
 
+def a_key_that_returns_after_the_last_batch_is_not_lost(source, _):
+    """A lock is released, and taken again while the follower reads back the keys that it has written."""
+    write(source[0], ("FLUSHALL",), ("SET", "lock", 1), ("SET", "kept", 1))
+    redis, port = start_redis(os.path.join(source.root, "redis-lock"))
+    actions = {1: lambda: write(source[0], ("SET", "lock", 2))}
+    try:
+        with Follower(source, proxy(port, actions, b"EXISTS")) as follower:
+            follower.wait_for("has caught up")
+            write(source[0], ("DEL", "lock"))
+            follower.wait_reply(None, "GET", "lock")
+            check(actions, "no key has been read back yet")
+            follower.finish(0)
+        check(not actions, "the keys were read back")
+    finally:
+        stop(redis)
+
+
 def restart_all(cluster, between):
     for node in cluster.nodes:
         node.kill()
@@ -665,6 +683,7 @@ def body():
                 a_cluster_does_not_follow_itself,
                 redis_is_a_target_while_a_source_node_fails,
                 a_restart_of_redis_is_noticed,
+                a_key_that_returns_after_the_last_batch_is_not_lost,
                 a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged,
                 consumers_notice_that_all_volumes_have_gone_back,
             ],
