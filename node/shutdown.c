@@ -16,8 +16,9 @@ static uint64_t elapsed_ms(const struct node *node)
     return node_env_since_ms(&node->env, node->shutdown.began_ns);
 }
 
-/* Return whether the live peers know of the shutdown, and have the answers to their requests. They
- * go on writing to this replica, so under a steady load some write always waits for a sync. */
+/* Return whether the live peers know of the shutdown and have the answers to their requests, or
+ * ANNOUNCE_MS has passed. The limit is needed because the peers go on writing to this replica, so
+ * that under a steady load some write always waits for a sync. */
 static bool peers_are_done(const struct node *node)
 {
     bool all = !keyspace_awaits_disk(node->env.keyspace);

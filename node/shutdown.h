@@ -3,8 +3,8 @@
  * The node first announces the shutdown in a PING, and its peers stop forwarding requests to it. A
  * connection preserves order, so every forwarded request arrives before the PONG. The node finishes
  * all requests in flight, closes its peer connections, and writes the mark of a clean stop as its
- * last commit. A peer's write that still waits for a sync then gets no answer, like one that is
- * still on its way.
+ * last commit. If a peer's write is waiting for a sync at that time, the node stores it but sends
+ * no acknowledgement.
  *
  * A load balancer needs time to notice a stop. With shutdown-delay-ms, a requested stop therefore
  * begins with a period in which the node serves as before, but is not ready and gives up its
