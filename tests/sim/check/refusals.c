@@ -11,7 +11,6 @@
 #include "ring/membership/feature_level.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
-#include "txn/scheduler/constants.h"
 
 enum {
     OBSERVE_MS = 100,
@@ -28,7 +27,6 @@ struct known_set {
 };
 
 struct sim_refusals {
-    uint64_t bulk_reads_ns[SIM_NODES_MAX]; /* When a node last had a full window of reads. */
     struct sim_event event;
     /* The end of the last fault of each link, or 0. The diagonal has those of the nodes. */
     uint64_t until_ns[SIM_NODES_MAX][SIM_NODES_MAX];
@@ -154,9 +152,6 @@ void refusals_observe(struct sim *sim)
         const struct node *core = sim->nodes[a].core;
         if (sim->refusals->formed_ns == 0 && core != NULL && core->env.state == NODE_SERVING) {
             sim->refusals->formed_ns = sim->now_ns;
-        }
-        if (state_transaction_reads(sim, a) >= LOADS_IN_FLIGHT_MAX) {
-            sim->refusals->bulk_reads_ns[a] = sim->now_ns;
         }
         observe_replicas(sim, a);
         if (is_general || has_fault(sim, a)) {
@@ -312,13 +307,6 @@ static bool has_quorums(const struct sim *sim, const struct request *request, ui
     *failed = 0;
     /* Excuse: On links below 10 Mbit/s, any request may be refused until convergence. */
     if (sim->swarm.has_unsupported_links && !sim->converged) {
-        return false;
-    }
-    /* Excuse: On a link of 10 Mbit/s, a node may refuse requests while a transaction has 256 of its
-     * reads in flight. Their number is limited, but not the size of the values that they return,
-     * and values below 16 KB do not wait for the window of the link. */
-    if (sim->swarm.link_bytes_per_s > 0 && refusals->bulk_reads_ns[request->node] != 0 &&
-        refusals->bulk_reads_ns[request->node] >= request->command->sent_ns) {
         return false;
     }
     if (!sim->swarm.faults_any) {
