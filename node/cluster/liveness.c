@@ -9,6 +9,7 @@ enum {
     SYNC_PERIOD_MS = 30000, /* The interval of the exchanges with one random member. */
     IN_FLIGHT_MS = 1000,    /* A datagram can arrive this long after its sender has failed. */
     RECENT_PERIODS = 20,    /* An older datagram says nothing about the present. */
+    START_MS = 20000,       /* On a busy machine, a new member has needed five seconds to start. */
 };
 
 /* -- Callbacks of the failure detector. */
@@ -65,17 +66,30 @@ static const char *address_of(void *context, uint16_t member)
     return member < liveness->members->count ? link_address(liveness->links, member) : NULL;
 }
 
+/* Return whether there has been any rumor about a member. */
+static bool is_known(const struct table_record *record)
+{
+    return record->rumor.incarnation != 0 || record->rumor.state != RUMOR_ALIVE;
+}
+
 /* A new member starts gossip only after it has learned of its admission and stored the cluster.
- * It could not refute a suspicion before that, so it counts as seen. */
+ * It could not refute a suspicion before that. It may also never start, so the wait is limited. */
+static bool is_starting(const struct liveness *liveness, uint16_t member)
+{
+    const struct table_record *record = gossip_record(liveness->gossip, member);
+
+    return liveness->members->items[member].status == MEMBER_JOINING && !is_known(record) &&
+           node_env_since_ms(liveness->env, record->since_ns) < START_MS;
+}
+
 static bool was_seen(void *context, uint16_t member, uint64_t since_ns)
 {
     const struct liveness *liveness = context;
 
     ASSERT(member < CONFIGURATION_MEMBERS_MAX);
     const struct connection *connection = liveness->links->peers[member].connection;
-    bool is_starting = liveness->members->items[member].status == MEMBER_JOINING &&
-                       gossip_record(liveness->gossip, member)->rumor.incarnation == 0;
-    return is_starting || (connection != NULL && connection->received_ns >= since_ns);
+    return is_starting(liveness, member) ||
+           (connection != NULL && connection->received_ns >= since_ns);
 }
 
 /* -- Starting, and following the members. */
@@ -267,8 +281,7 @@ void liveness_describe(const struct liveness *liveness, uint16_t member, struct 
     const struct table_record *record = gossip_record(liveness->gossip, member);
     const struct rumor *rumor = &record->rumor;
     size_t size = 0;
-    out->is_known =
-        member == liveness->members->self || rumor->incarnation != 0 || rumor->state != RUMOR_ALIVE;
+    out->is_known = member == liveness->members->self || is_known(record);
     out->state = (enum rumor_state)rumor->state;
     out->incarnation = rumor->incarnation;
     out->since_ms = node_env_since_ms(liveness->env, record->since_ns);

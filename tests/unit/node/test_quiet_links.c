@@ -276,14 +276,21 @@ START_TEST(quiet_members_stay_alive_without_udp)
 }
 END_TEST
 
-START_TEST(a_new_member_is_not_suspected_before_it_has_started)
+START_TEST(a_new_member_has_twenty_seconds_to_start)
 {
+    struct verdict verdict;
+
     start(4, 1);
     (void)cluster_call(&cluster, 0, 0, "RF.JOIN new %s r0 1 LEVEL 1", cluster.hosts[4].address);
-    run_ms(10000);
+    run_ms(19500);
     ck_assert_uint_eq(core(0)->members.count, 5);
     ck_assert(!link_is_up(&core(0)->links, 4));
     ck_assert(liveness_all_alive(&core(0)->liveness));
+    run_ms(3000);
+    ck_assert(!liveness_all_alive(&core(0)->liveness));
+    run_ms(10000);
+    liveness_describe(&core(0)->liveness, 4, &verdict);
+    ck_assert_int_eq(verdict.state, RUMOR_DEAD);
     cluster_release(&cluster);
 }
 END_TEST
@@ -416,7 +423,7 @@ END_TEST
 UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
           links_are_watched_once_they_are_used, a_write_survives_the_silent_cut_of_a_quiet_link,
           both_sides_of_a_split_find_all_that_they_have_lost, quiet_members_stay_alive_without_udp,
-          a_new_member_is_not_suspected_before_it_has_started,
+          a_new_member_has_twenty_seconds_to_start,
           all_members_learn_of_a_cut_between_partners_and_of_its_end,
           a_cut_between_members_without_a_common_partition_holds_back_a_restart,
           a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all,
