@@ -19,7 +19,7 @@ enum {
     NODES_COUNT = 4,               /* One of them is no replica of a given key. */
     HOSTS_COUNT = NODES_COUNT + 1, /* The last one can join. */
     CONNECTIONS_MAX = 20000,
-    WORDS_MAX = 64,
+    WORDS_MAX = 1024,
     PACKET_SIZE = 16 * 1024,
     THIN_BYTES_PER_S = 1250 * 1000,
     FAST_BYTES_PER_S = 1000 * 1000 * 1000,
@@ -561,6 +561,32 @@ TEST(forwarded_transactions_do_not_fill_a_link)
     world_free(world);
 }
 
+/* No value is large, but the node that runs the MSET reads hundreds of them at once. Most of its
+ * keys have short values, so that it does not move to a replica of the others. */
+TEST(the_reads_of_a_transaction_share_the_window)
+{
+    enum { KEYS_COUNT = 250 };
+    static const unsigned VALUE_SIZES[] = {800, 1100, 15000};
+    unsigned outsider = find_outsider();
+    struct world *world = world_new(LINEARIZABLE);
+    struct arena arena;
+
+    arena_init(&arena, 1024);
+    for (size_t i = 0; i < ARRAY_COUNT(VALUE_SIZES); i++) {
+        const char *pattern = "MSET";
+        for (unsigned key = 0; key < KEYS_COUNT; key++) {
+            run_command(world, (outsider + 1) % NODES_COUNT,
+                        arena_printf(&arena, "SET {k}%u ~%u", key, VALUE_SIZES[i]));
+            pattern = arena_printf(&arena, "%s %u 1 {k}%u 1", pattern, key, key);
+        }
+        world->longest_delay_ns = 0;
+        run_command(world, outsider, pattern);
+        ck_assert_uint_lt(world->longest_delay_ns, NS_PER_SECOND / 2);
+    }
+    arena_release(&arena);
+    world_free(world);
+}
+
 /* The commands are small, but the commit of a forwarded one includes its reply. */
 TEST(receipts_do_not_fill_a_link)
 {
@@ -1058,7 +1084,8 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-UNIT_MAIN(receipts_do_not_fill_a_link, a_page_of_keys_waits_for_its_reads,
+UNIT_MAIN(the_reads_of_a_transaction_share_the_window, receipts_do_not_fill_a_link,
+          a_page_of_keys_waits_for_its_reads,
           a_write_does_not_wait_behind_an_upload_that_began_during_its_query,
           a_repair_on_a_slow_link_omits_a_value_that_the_replica_has,
           a_repair_does_not_return_a_value_to_its_source, a_conflict_does_not_repeat_an_upload,
