@@ -11,6 +11,7 @@
 #include "ring/membership/feature_level.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
+#include "txn/scheduler/constants.h"
 
 enum {
     OBSERVE_MS = 100,
@@ -27,6 +28,7 @@ struct known_set {
 };
 
 struct sim_refusals {
+    uint64_t bulk_reads_ns[SIM_NODES_MAX]; /* When a node last had the most reads in flight. */
     struct sim_event event;
     /* The end of the last fault of each link, or 0. The diagonal has those of the nodes. */
     uint64_t until_ns[SIM_NODES_MAX][SIM_NODES_MAX];
@@ -152,6 +154,9 @@ void refusals_observe(struct sim *sim)
         const struct node *core = sim->nodes[a].core;
         if (sim->refusals->formed_ns == 0 && core != NULL && core->env.state == NODE_SERVING) {
             sim->refusals->formed_ns = sim->now_ns;
+        }
+        if (state_transaction_reads(sim, a) >= LOADS_IN_FLIGHT_MAX) {
+            sim->refusals->bulk_reads_ns[a] = sim->now_ns;
         }
         observe_replicas(sim, a);
         if (is_general || has_fault(sim, a)) {
@@ -307,6 +312,13 @@ static bool has_quorums(const struct sim *sim, const struct request *request, ui
     *failed = 0;
     /* Excuse: On links below 10 Mbit/s, any request may be refused until convergence. */
     if (sim->swarm.has_unsupported_links && !sim->converged) {
+        return false;
+    }
+    /* Excuse: Before feature level 2, links have no window. On a link of 10 Mbit/s, a node may then
+     * refuse requests while its transactions have 256 reads in flight. */
+    if (swarm_feature_level(&sim->swarm) < FEATURE_LEVEL_2_2 && sim->swarm.link_bytes_per_s > 0 &&
+        refusals->bulk_reads_ns[request->node] != 0 &&
+        refusals->bulk_reads_ns[request->node] >= request->command->sent_ns) {
         return false;
     }
     if (!sim->swarm.faults_any) {
