@@ -39,6 +39,7 @@ struct connection {
     struct buf backlog;     /* The awaited messages that were sent while `blocked`. */
     bool has_overflowed;    /* The backlog had no room for one, so the connection must be closed. */
     struct window window;   /* Of the large frames that this node sends. */
+    size_t records_size;    /* Of the TXN_RECORDs of this tick that count as one message. */
     uint64_t transit_ns;    /* When the requests that wait for it were last told so. */
     uint64_t window_probe_ns; /* When a WINDOW_PROBE or its echo last arrived, or 0. */
     uint32_t store_epoch;     /* That of this node, as of the last STORE_EPOCHS. */

@@ -587,6 +587,27 @@ TEST(the_reads_of_a_transaction_share_the_window)
     world_free(world);
 }
 
+TEST(a_single_read_of_a_transaction_passes_large_values)
+{
+    unsigned outsider = find_outsider();
+    struct world *world = world_new(LINEARIZABLE);
+
+    run_command(world, outsider, "SET {k}medium ~15000");
+    run_command(world, outsider, "RF.SET {k}large ~200000");
+    for (unsigned i = 0; i < 200; i++) {
+        (void)send_command(world, outsider, "RF.GET {k}large");
+    }
+    run_seconds(world, 1);
+    for (unsigned i = 0; i < 8; i++) { /* Its first key decides where a command runs. */
+        struct sent_command *command =
+            send_command(world, outsider, "MGET first# {k}medium =15000");
+        command->due_ns = world->cluster.now_ns + SMALL_MAX_MS * NS_PER_MS;
+        run_seconds(world, 1);
+    }
+    await_replies(world);
+    world_free(world);
+}
+
 /* The commands are small, but the commit of a forwarded one includes its reply. */
 TEST(receipts_do_not_fill_a_link)
 {
@@ -1084,7 +1105,8 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-UNIT_MAIN(the_reads_of_a_transaction_share_the_window, receipts_do_not_fill_a_link,
+UNIT_MAIN(a_single_read_of_a_transaction_passes_large_values,
+          the_reads_of_a_transaction_share_the_window, receipts_do_not_fill_a_link,
           a_page_of_keys_waits_for_its_reads,
           a_write_does_not_wait_behind_an_upload_that_began_during_its_query,
           a_repair_on_a_slow_link_omits_a_value_that_the_replica_has,
