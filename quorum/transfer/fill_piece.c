@@ -17,7 +17,7 @@ struct newest {
 
 /* What is known about the records so far. */
 struct seen {
-    struct collection_id collection;            /* Of the last page. */
+    struct collection_id collection;            /* Of the last page with a value. */
     struct newest newest[KEY_DATABASE_ALL + 1]; /* Internal databases share the last. */
 };
 
@@ -63,13 +63,18 @@ static void note_newest(const struct seen *seen, struct fill_report *report)
     }
 }
 
-/* Return true for the first page of a collection, which is its descriptor unless that is gone. */
-static bool begins_collection(struct seen *seen, struct bytes key)
+/* Return true for the first page with a value in a collection, which is its descriptor unless
+ * that is deleted. A tombstone does not tell the page collector that other pages are left. */
+static bool begins_collection(struct seen *seen, struct bytes key, const struct object *object)
 {
     struct collection_id id;
     uint64_t number;
 
     if (!page_key_parse(key, &id, &number) || memcmp(&id, &seen->collection, sizeof(id)) == 0) {
+        return false;
+    }
+    const struct version *top = object_top(object);
+    if (top == NULL || version_deletes(top)) {
         return false;
     }
     seen->collection = id;
@@ -80,7 +85,7 @@ static bool begins_collection(struct seen *seen, struct bytes key)
 static bool must_note(const struct fill_piece *piece, struct seen *seen, struct bytes key,
                       const struct object *object)
 {
-    return begins_collection(seen, key) || piece->notes_all ||
+    return begins_collection(seen, key, object) || piece->notes_all ||
            (sweep_schedule_concerns(object) && !MUTANT(fill_skips_due_entries)) ||
            fill_record_awaits_end(key, object, &piece->vector);
 }

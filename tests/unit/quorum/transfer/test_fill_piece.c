@@ -4,6 +4,7 @@
 
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
+#include "quorum/record/page.h"
 #include "tests/lib/unit.h"
 
 enum { RECORDS = 3 };
@@ -89,6 +90,35 @@ TEST(a_report_has_the_entries_and_the_counts_of_its_piece)
     arena_release(&arena);
 }
 
+/* The page collector ignores the arrival of a tombstone, so it needs a page with a value. */
+TEST(the_first_remaining_page_of_a_partly_deleted_collection_is_noted)
+{
+    const struct collection_id id = collection_id_make(0, 0, 1);
+
+    for (uint8_t deleted_count = 0; deleted_count < RECORDS; deleted_count++) {
+        arena_init(&arena, 4096);
+        for (uint8_t i = 0; i < RECORDS; i++) {
+            struct version version = {.dot = {1, i + 1U},
+                                      .origin = {1, i + 1U},
+                                      .timestamp = 1,
+                                      .kind =
+                                          i < deleted_count ? VERSION_TOMBSTONE : VERSION_VALUE};
+            struct buf record = arena_buf(&arena, 256);
+            records[i].key = page_key(&arena, &id, PAGE_DESCRIPTOR + i);
+            object_encode(&(struct object){.versions = &version, .versions_count = 1},
+                          records[i].key, &record);
+            records[i].value = buf_bytes(&record);
+        }
+        struct fill_piece piece = piece_of("012");
+        const struct fill_report *report = fill_piece_check(&piece, &arena);
+
+        ck_assert_int_eq(report->err, OK);
+        ck_assert_uint_eq(report->noted_count, deleted_count + 1U); /* Tombstone GC needs those. */
+        ck_assert(bytes_equal(report->noted[deleted_count].key, records[deleted_count].key));
+        arena_release(&arena);
+    }
+}
+
 TEST(keys_out_of_order_or_outside_the_range_are_refused)
 {
     make_records();
@@ -141,5 +171,6 @@ TEST(a_truncated_piece_or_one_with_a_flipped_bit_is_refused)
 }
 
 UNIT_MAIN(a_report_has_the_entries_and_the_counts_of_its_piece,
+          the_first_remaining_page_of_a_partly_deleted_collection_is_noted,
           keys_out_of_order_or_outside_the_range_are_refused,
           a_truncated_piece_or_one_with_a_flipped_bit_is_refused)
