@@ -39,6 +39,7 @@ struct sim_refusals {
     /* When each client of client.h last had a command refused for lack of its quorums, or 0. */
     uint64_t refused_ns[CLIENTS_MAX];
     uint64_t formed_ns; /* When a node was first seen to serve, or 0. */
+    uint32_t served;    /* The mask of the nodes that have been seen to serve. */
 };
 
 /* -- Faults. */
@@ -152,7 +153,8 @@ void refusals_observe(struct sim *sim)
 
     for (unsigned a = 0; a < sim->swarm.shape.nodes; a++) {
         const struct node *core = sim->nodes[a].core;
-        if (sim->refusals->formed_ns == 0 && core != NULL && core->env.state == NODE_SERVING) {
+        sim->refusals->served |= (uint32_t)(core != NULL && core->env.state == NODE_SERVING) << a;
+        if (sim->refusals->formed_ns == 0 && sim->refusals->served != 0) {
             sim->refusals->formed_ns = sim->now_ns;
         }
         if (state_transaction_reads(sim, a) >= LOADS_IN_FLIGHT_MAX) {
@@ -337,6 +339,12 @@ static bool has_quorums(const struct sim *sim, const struct request *request, ui
     /* Excuse: A new cluster forms only when all its initial members are connected. Until then, one
      * fault anywhere allows any request to be refused. */
     if (refusals->formed_ns == 0 || request->command->sent_ns < refusals->formed_ns) {
+        return !has_any_fault(sim, request);
+    }
+    /* Excuse: The members of a new cluster begin to serve one after another. Within RECOVERY_MS
+     * after the first, one fault anywhere allows a node that has never served to refuse requests,
+     * because the fault may have used up the five seconds for which a starting node holds them. */
+    if ((refusals->served >> request->node & 1) == 0 && is_recent(request, refusals->formed_ns)) {
         return !has_any_fault(sim, request);
     }
     /* Excuse: Before feature level 3, the replicas of a quorum must also reach each other. */
