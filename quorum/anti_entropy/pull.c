@@ -195,6 +195,14 @@ static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_
     send_message(anti_entropy->env, replica, &message);
 }
 
+/* Return true if this vnode has lacked dots of `replica` for longer than the grace period. */
+static bool is_overdue(const struct env *env, const struct pull_state *pull, unsigned replica)
+{
+    uint64_t since_ns = pull->missing_since_ns[replica];
+
+    return since_ns != 0 && env->now.ns - since_ns >= PULL_GRACE_MS * NS_PER_MS;
+}
+
 /* Return the live replicas whose dots this vnode has lacked for longer than the grace period. In
  * most rounds, other regions are left out if this one can supply some dots. */
 static uint32_t overdue_sources(const struct anti_entropy *anti_entropy, uint16_t index)
@@ -206,9 +214,7 @@ static uint32_t overdue_sources(const struct anti_entropy *anti_entropy, uint16_
     uint32_t sources = 0;
 
     for (unsigned i = 0; i < replicas->count; i++) {
-        uint64_t since_ns = pull->missing_since_ns[i];
-        if (since_ns != 0 && env->now.ns - since_ns >= PULL_GRACE_MS * NS_PER_MS &&
-            member_is_live(env, replicas->members[i]) &&
+        if (is_overdue(env, pull, i) && member_is_live(env, replicas->members[i]) &&
             !dotset_covers(&partition->vector, &partition->reports[i])) {
             mask_add(&sources, i);
         }
@@ -790,8 +796,11 @@ static void on_merged(struct anti_entropy *anti_entropy, uint16_t from,
         mask_add(&pull->truncated_by, (unsigned)replica);
         begin_transfer_if_needed(anti_entropy, response->partition);
     }
+    /* A push (transfer/push.h) does not wait for the grace period. Its writes may still be in
+     * flight from a replica that has yet to report them. */
     if (!progressed && mask_has(pull->unverified, (unsigned)replica) &&
-        has_new_dots(partition, response) && all_have_reported(anti_entropy, response->partition)) {
+        is_overdue(env, pull, (unsigned)replica) && has_new_dots(partition, response) &&
+        all_have_reported(anti_entropy, response->partition)) {
         /* The other replicas lack the dots, or their logs do. */
         begin_transfer_if_needed(anti_entropy, response->partition);
     }
