@@ -32,6 +32,7 @@ struct sim_messages {
     struct sim_event step;
     unsigned setups_left; /* Connections and replies that are awaited before the first command. */
     bool is_relaying;
+    uint64_t relayed_ns; /* When the last PUBLISH was sent, by the clock of its node. */
     uint64_t changed_ns[SIM_NODES_MAX];                   /* Of each node's link to the victim. */
     int64_t acknowledged[SERIES_COUNT];                   /* The number of commands. */
     struct message_client connections[2 * SIM_NODES_MAX]; /* Per node: subscriber, publisher. */
@@ -75,7 +76,10 @@ static void publish(struct sim *sim, unsigned index)
 
     connection->awaited++;
     connection->series = series;
-    messages->is_relaying |= series == RELAY;
+    if (series == RELAY) {
+        messages->is_relaying = true;
+        messages->relayed_ns = sim->nodes[index / 2].core->env.now.ns;
+    }
     send_line(sim, connection,
               series == RELAY
                   ? arena_printf(&messages->arena, "PUBLISH %u %" PRId64, series,
@@ -112,6 +116,27 @@ static void watch_victim(struct sim *sim)
     }
 }
 
+/* Excuse: On a link below 10 Mbit/s, one large frame can silence a node that has no fault. If the
+ * publisher's node considers it down during a PUBLISH, that command need not count its subscriber
+ * or wait for it. The message must still arrive exactly once. */
+static bool was_silenced(const struct sim *sim, unsigned publisher, unsigned node)
+{
+    const struct link_peer *link = &sim->nodes[publisher].core->links.peers[node];
+
+    return sim->swarm.has_unsupported_links && node != publisher && node != sim->swarm.victim &&
+           (!link->live || link->changed_ns > sim->messages->relayed_ns);
+}
+
+static bool is_valid_count(const struct sim *sim, unsigned publisher, int64_t count)
+{
+    int64_t count_max = sim->swarm.shape.nodes - 1, count_min = count_max;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        count_min -= was_silenced(sim, publisher, i);
+    }
+    return count >= count_min && count <= count_max;
+}
+
 /* Excuse: On a link with a limited rate, a message can wait for more than 200 ms behind other data.
  * PUBLISH does not wait for a node that has been so slow, and a later message may overtake it
  * there. It must still arrive exactly once. */
@@ -120,7 +145,8 @@ static void watch_slow_nodes(struct sim *sim, unsigned publisher)
     struct sim_messages *messages = sim->messages;
 
     for (unsigned i = 0; sim->swarm.link_bytes_per_s > 0 && i < sim->swarm.shape.nodes; i++) {
-        if (sim->nodes[publisher].core->barriers.peers[i].is_slow) {
+        if (sim->nodes[publisher].core->barriers.peers[i].is_slow ||
+            was_silenced(sim, publisher, i)) {
             messages->connections[2 * i].unawaited = messages->acknowledged[RELAY];
         }
     }
@@ -247,7 +273,7 @@ static void on_reply(struct sim *sim, unsigned index, const struct resp_value *r
         if (connection->awaited == 0 && --messages->setups_left == 0) {
             sim_after(sim, &messages->step, 0);
         }
-    } else if (connection->series == RELAY && reply->integer != sim->swarm.shape.nodes - 1) {
+    } else if (connection->series == RELAY && !is_valid_count(sim, index / 2, reply->integer)) {
         sim_fail(sim, CHECK_MESSAGES, "PUBLISH at n%u counts %" PRId64 " subscribers",
                  index / 2 + 1, reply->integer);
     } else {
