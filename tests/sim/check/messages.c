@@ -255,6 +255,17 @@ static void on_message(struct sim *sim, unsigned index, const struct resp_value 
     connection->counts[series] += sent_ns <= 0;
 }
 
+/* Excuse: On links below 10 Mbit/s, a script that publishes may be refused until convergence. No
+ * subscriber may then receive its message. */
+static bool is_excused_refusal(const struct sim *sim, const struct message_client *connection,
+                               const struct resp_value *reply)
+{
+    return sim->swarm.has_unsupported_links && !sim->converged && sim->messages->setups_left == 0 &&
+           connection->series != RELAY &&
+           (resp_is_error(reply, "TRYAGAIN") || resp_is_error(reply, "BUSY") ||
+            resp_is_error(reply, "UNCERTAIN"));
+}
+
 static void on_reply(struct sim *sim, unsigned index, const struct resp_value *reply)
 {
     struct sim_messages *messages = sim->messages;
@@ -263,7 +274,7 @@ static void on_reply(struct sim *sim, unsigned index, const struct resp_value *r
     connection->awaited--;
     /* Excuse: The clients of the node that fails may get any error, and their messages may be
      * lost. */
-    if (is_at_victim(sim, index)) {
+    if (is_at_victim(sim, index) || is_excused_refusal(sim, connection, reply)) {
         return;
     }
     if (reply->type == RESP_ERROR) {
