@@ -284,6 +284,42 @@ static bool form_connected_quorums(const struct sim *sim, const struct request *
     return true;
 }
 
+/* Return whether cut links have left some replica of `set` without the request's quorum. */
+static bool has_cut_off_replica(const struct sim *sim, const struct request *request,
+                                const struct known_set *set)
+{
+    for (unsigned a = 0; a < sim->swarm.shape.nodes; a++) {
+        uint32_t linked = 0;
+        for (unsigned b = 0; b < sim->swarm.shape.nodes; b++) {
+            linked |= (uint32_t)(a == b || !has_link_failed(sim, request, a, b)) << b;
+        }
+        if ((set->nodes >> a & 1) != 0 && !has_quorum(sim, request, set, linked)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Record the partitions in which the request may have been forwarded to a cut-off replica. */
+static void note_cut_off_replicas(struct sim *sim, const struct request *request)
+{
+    /* Excuse: Before feature level 3, a replica whose links to the other replicas are cut has no
+     * relay. If that leaves it without a quorum, it counts as a failed node for a forwarded write
+     * that cannot be repeated, which may then end with -UNCERTAIN. */
+    if (swarm_feature_level(&sim->swarm) >= FEATURE_LEVEL_2_3) {
+        return;
+    }
+    for (size_t i = 0; i < sim->refusals->sets_count; i++) {
+        const struct known_set *set = &sim->refusals->sets[i];
+        const struct subject subject = {.partitions = request->partitions & 1U << set->partition};
+        bool is_forwarded = (set->nodes >> request->node & 1) == 0;
+        if (subject.partitions != 0 && is_forwarded && is_recent(request, set->until_ns) &&
+            has_cut_off_replica(sim, request, set)) {
+            excuses_note(sim, EXCUSE_FORWARDED_WRITE, subject, sim->now_ns, sim->now_ns);
+        }
+    }
+}
+
 static bool has_any_fault(const struct sim *sim, const struct request *request)
 {
     unsigned count = sim->swarm.shape.nodes;
@@ -489,6 +525,7 @@ void refusals_check(struct sim *sim, unsigned node, const struct sim_client *cli
         return;
     }
     excuses_on_failed_nodes(sim, failed);
+    note_cut_off_replicas(sim, &request);
     if (has_waited_for_refused(sim, client, command, reply) || excuses_allow(sim, &anomaly)) {
         return;
     }
