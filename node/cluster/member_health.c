@@ -242,14 +242,18 @@ static bool is_alive_for(const struct member_health *health, uint16_t member, ui
     return verdict.is_known && verdict.state == RUMOR_ALIVE && verdict.since_ms >= ms;
 }
 
-/* Return true if gossip has no news of a member yet, as just after this node's start, or only
- * suspects it, which a cut link can cause. */
-static bool may_be_alive(const struct member_health *health, uint16_t member)
+/* Of two members that this node cannot reach, return true if `member` is more likely than `other`
+ * to serve clients now or soon. One that gossip considers dead may have returned, and other nodes
+ * may know that first. */
+static bool is_more_likely_up(const struct member_health *health, uint16_t member, uint16_t other)
 {
-    struct verdict verdict;
+    const struct link_peer *peers = health->links->peers;
+    bool is_alive = is_alive_for(health, member, 0);
 
-    liveness_describe(health->liveness, member, &verdict);
-    return !verdict.is_known || verdict.state == RUMOR_SUSPECT;
+    if (is_alive != is_alive_for(health, other, 0)) {
+        return is_alive;
+    }
+    return peers[member].changed_ns > peers[other].changed_ns;
 }
 
 /* Return true if a member that this node cannot reach has long been alive for the others. */
@@ -311,8 +315,7 @@ bool member_health_update(struct member_health *health)
             if (is_loss_lasting(health, i)) {
                 lost[lasting.unreached_count++] = i;
             }
-        } else if (is_alive_for(health, i, 0) ||
-                   (other == MEMBER_NONE && may_be_alive(health, i))) {
+        } else if (other == MEMBER_NONE || is_more_likely_up(health, i, other)) {
             other = i;
         }
     }

@@ -24,8 +24,8 @@
  * can take them. Its disk is sound, so it passes no requests on, and no replica avoids it.
  *
  * A report lists all partners that its sender cannot reach. Of the other such members, it lists one
- * that is alive according to gossip, or else one that may be. That suffices to hold back a restart,
- * and keeps the size of a report independent of the size of the cluster.
+ * that is alive according to gossip, or else the one that it has lost last. That suffices to hold
+ * back a restart, and keeps the size of a report independent of the size of the cluster.
  *
  * Partners get every change within a second. The other members get only what lasts: a disk that is
  * too slow, a corrupt file, its state toward clients, the symptoms of its requests

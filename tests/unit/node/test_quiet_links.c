@@ -220,6 +220,31 @@ START_TEST(a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all)
 }
 END_TEST
 
+/* The replica that `other` has yet to reach still considers it dead. */
+START_TEST(a_member_without_a_common_partition_holds_back_a_restart_until_it_reaches_all)
+{
+    start(6, FEATURE_LEVEL_2_2);
+    uint16_t next = core(0)->topology.latest.partitions[0].new.members[1];
+    cluster_kill(&cluster, other, false /* power */);
+    run_ms(15000);
+    sides[0] = 1ULL << other;
+    sides[1] = 1ULL << holder;
+    cluster_start(&cluster, other);
+    while (!link_is_up(&core(next)->links, other)) {
+        run_ms(2);
+    }
+    for (unsigned ms = 0; ms < 3000; ms += 2) {
+        ck_assert_msg(status_has(next, "safe_to_restart:no"), "safe after %u ms", ms);
+        run_ms(2);
+    }
+    sides[0] = sides[1] = 0;
+    cluster_heal(&cluster, other, holder);
+    run_ms(5000);
+    ck_assert(status_has(next, "safe_to_restart:yes"));
+    cluster_release(&cluster);
+}
+END_TEST
+
 START_TEST(a_corrupt_file_is_known_everywhere_and_holds_back_a_restart)
 {
     start(6, 1);
@@ -427,6 +452,7 @@ UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
           all_members_learn_of_a_cut_between_partners_and_of_its_end,
           a_cut_between_members_without_a_common_partition_holds_back_a_restart,
           a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all,
+          a_member_without_a_common_partition_holds_back_a_restart_until_it_reaches_all,
           a_corrupt_file_is_known_everywhere_and_holds_back_a_restart,
           a_probe_does_not_make_a_new_member_wait_for_a_dead_one,
           a_dead_partner_is_reported_only_to_partners, a_report_cannot_name_an_unknown_member,
