@@ -25,6 +25,7 @@ struct poll {
     bool *awaited; /* By member. */
     unsigned awaited_count, silent_count;
     bool is_patient;
+    uint16_t compared; /* The partition whose epoch the requests and responses carry. */
     struct polled_partition *partitions;
     struct cursor_summary summaries[SUMMARIES_MAX];
     uint32_t summaries_count;
@@ -165,6 +166,7 @@ static struct message_poll_response answer(struct vnode_layer *layer, struct byt
 void cursor_poll_on_request(struct vnode_layer *layer, uint16_t from, const struct message *message)
 {
     struct message response = {.type = MESSAGE_POLL_RESPONSE,
+                               .partition = message->partition,
                                .request = message->request,
                                .poll_response = answer(layer, message->poll.name)};
 
@@ -216,15 +218,21 @@ static void take(const struct env *env, struct poll *poll, uint16_t from,
     }
 }
 
-static bool has_majorities(const struct env *env, const struct poll *poll)
+/* Return the first partition in which no majority has answered, or -1. */
+static int find_incomplete(const struct env *env, const struct poll *poll)
 {
     for (uint32_t i = 0; i < env->options.partitions_count; i++) {
         if (poll->partitions[i].replicas_count <=
             placement_authoritative_set(env, (uint16_t)i)->count / 2) {
-            return false;
+            return (int)i;
         }
     }
-    return true;
+    return -1;
+}
+
+static bool has_majorities(const struct env *env, const struct poll *poll)
+{
+    return find_incomplete(env, poll) < 0;
 }
 
 static void finish(struct pending_request *pending)
@@ -249,14 +257,16 @@ static bool has_all_quorums(const struct vnodes *vnodes)
     return true;
 }
 
-/* At the end of a move, this node can count on replicas that still believe that they are joining.
- * A poll that lacks their answers is repeated until its deadline. */
+/* At the end of a move, this node can count on replicas that still believe that they are joining,
+ * or that know that they have left. A poll that lacks their answers is repeated until its deadline.
+ * It then carries that partition's epoch, so the node that is behind fetches the configuration. */
 static void finish_if_answered(struct poll *poll)
 {
     struct env *env = poll->layer->env;
 
     if (poll->awaited_count == 0 && !has_majorities(env, poll) &&
         has_all_quorums(&poll->layer->vnodes)) {
+        poll->compared = (uint16_t)find_incomplete(env, poll);
         pending_wake_at(env, &poll->pending, env->now.ns + REPEAT_MS * NS_PER_MS);
     } else if (poll->awaited_count == 0 || (!poll->is_patient && has_majorities(env, poll))) {
         finish(&poll->pending);
@@ -333,8 +343,10 @@ static void ask(struct poll *poll)
             uint16_t member = env->replicas[i].members[replica];
             if (member != env->options.self && !poll->awaited[member] &&
                 member_is_live(env, member)) {
-                struct message message = {
-                    .type = MESSAGE_POLL, .request = poll->pending.id, .poll = {poll->name}};
+                struct message message = {.type = MESSAGE_POLL,
+                                          .partition = poll->compared,
+                                          .request = poll->pending.id,
+                                          .poll = {poll->name}};
                 poll->awaited[member] = true;
                 poll->awaited_count++;
                 poll->silent_count++;
