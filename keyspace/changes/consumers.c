@@ -10,6 +10,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/relay.h"
 #include "quorum/env/send.h"
 #include "quorum/forward/forward.h"
 #include "quorum/vnode/layer.h"
@@ -261,6 +262,7 @@ static void send_request(struct forward *forward, uint16_t member)
     if (member == request->env->options.self) {
         change_source_on_request(request->consumers->source, member, &message);
     } else {
+        message.changes.reachable = relay_reachable_replicas(request->env, task->partition);
         send_message(request->env, member, &message);
     }
 }

@@ -43,6 +43,8 @@ struct changes_response {
     struct arena arena;
     uint16_t origin, partition;
     uint64_t request, stop_ns;
+    uint64_t epoch;
+    uint32_t reachable; /* The replicas of `epoch` for which `origin` can be the relay. */
     struct bytes extra_key;
     struct log_cursor cursor;
     struct message_changes_page fields;
@@ -294,6 +296,10 @@ static void read_keys(struct changes_response *response)
         response->good_count++;
         struct op op = change_source_operation(source->env, OP_GET, response->keys[index].key);
         op.is_local = true;
+        op.relay = response->origin;
+        if (response->epoch == source->env->replicas[response->partition].epoch) {
+            op.relay_reaches = response->reachable;
+        }
         op.parent = response->pending.id;
         op.omitted_size_min = CHANGE_VALUE_MAX + 1;
         coordinator_start(source->coordinator, &op, (struct callback){on_key, response, index});
@@ -660,6 +666,8 @@ void change_source_on_request(struct change_source *source, uint16_t from,
         .partition = message->partition,
         .request = message->request,
         .stop_ns = end_of_phase_ns(env),
+        .epoch = message->epoch,
+        .reachable = request->reachable,
         .keys_max = MAX(1U, MIN(request->keys_max, (uint32_t)PAGE_KEYS_MAX)),
     };
     arena_init(&response->arena, 4096);

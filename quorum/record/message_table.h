@@ -880,7 +880,8 @@ MESSAGE(64, CHANGES, changes, NO_KEY, EPOCH_ANY,
         change_source_on_request, &keyspace->change_source, true,
     FIELD_BYTES(1, cursor, .min = 1) /* record/cursor.h has the encoding. */
     FIELD_NUMBER(2, uint32_t, keys_max)
-    FIELD_BYTES(3, extra_key, .is_valid = is_key) /* An internal key that is reported too. */)
+    FIELD_BYTES(3, extra_key, .is_valid = is_key) /* An internal key that is reported too. */
+    FIELD_NUMBER(4, uint32_t, reachable) /* As in FORWARD, for the epoch in the header. */)
 
 /* A value that a later WRITE, FORWARD or TXN_PREPARE names. The receiver keeps it in memory. The
  * response is ACKS or REFUSE_BUSY. From feature level 2, like the next two messages. */
