@@ -20,9 +20,8 @@ static bool is_empty_new_replica(const struct snapshot_fetch *fetch, unsigned in
     const struct snapshot_sources *sources = fetch->options.sources;
     const struct snapshot_partition *state =
         snapshot_sources_state(sources, fetch->options.copies, index);
-    uint16_t member = sources->descriptions[copy_at(fetch, index)->source].member;
 
-    return state->old.count > 0 && replica_set_index(&state->old, member) < 0 &&
+    return snapshot_sources_is_joining(sources, fetch->options.copies, index) &&
            state->vector.count == 0 && state->stored.count == 0;
 }
 

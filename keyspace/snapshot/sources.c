@@ -134,6 +134,15 @@ const struct snapshot_partition *snapshot_sources_state(const struct snapshot_so
     return &sources->descriptions[copies->items[index].source].partitions[copies->partition];
 }
 
+bool snapshot_sources_is_joining(const struct snapshot_sources *sources,
+                                 const struct snapshot_copies *copies, unsigned index)
+{
+    const struct replica_set *old = &snapshot_sources_state(sources, copies, index)->old;
+    uint16_t member = sources->descriptions[copies->items[index].source].member;
+
+    return old->count > 0 && replica_set_index(old, member) < 0;
+}
+
 int snapshot_sources_nearest(const struct snapshot_sources *sources,
                              const struct snapshot_copies *copies)
 {
@@ -187,8 +196,10 @@ struct decoded {
     const struct snapshot_partition *state;
 };
 
-/* Return true if the copy has lost the value that its locked write keeps (txn/commit/kept_value.h).
- */
+/* Return true if the copy lacks the value that its locked write keeps (txn/commit/kept_value.h). An
+ * old replica had the value when it said yes, so it has lost the record. A joining one may have
+ * voted during a fill (quorum/transfer/fill.h). It is then only behind, and skips the write, which
+ * the quorum of the old replicas supplies. */
 static bool lacks_kept_value(const struct snapshot_copy *copy, const struct object *object)
 {
     const struct attempt_item *it = copy->locked;
@@ -207,7 +218,7 @@ static bool apply_locked(const struct snapshot_copy *copy, struct object *object
     const struct attempt_item *it = copy->locked;
     const struct dotset none = {0};
 
-    if (it == NULL || !apply_is_news(it, object)) {
+    if (it == NULL || !apply_is_news(it, object) || lacks_kept_value(copy, object)) {
         return false;
     }
     struct version version = it->version;
@@ -326,7 +337,7 @@ enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *source
         if (copy->is_failed ||
             (copy->record.size > 0 && !is_repeated &&
              object_decode(copy->record, key, arena, &object) != OK) ||
-            lacks_kept_value(copy, &object)) {
+            (lacks_kept_value(copy, &object) && !snapshot_sources_is_joining(sources, copies, i))) {
             are_readable = are_readable && copy->is_failed;
             copy->is_failed = true;
             continue;

@@ -78,6 +78,9 @@ struct snapshot_copies snapshot_sources_copies(const struct snapshot_sources *so
 const struct snapshot_partition *snapshot_sources_state(const struct snapshot_sources *sources,
                                                         const struct snapshot_copies *copies,
                                                         unsigned index);
+/* Return true if the partition is moving, and copy `index` is not one of its old replicas. */
+bool snapshot_sources_is_joining(const struct snapshot_sources *sources,
+                                 const struct snapshot_copies *copies, unsigned index);
 /* Return the index of a near copy that has not failed, or -1. Copies at about the same distance
  * take turns, by partition. */
 int snapshot_sources_nearest(const struct snapshot_sources *sources,

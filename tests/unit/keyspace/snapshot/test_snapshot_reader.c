@@ -535,6 +535,51 @@ TEST(records_that_a_fill_loads_after_the_snapshot_are_not_read)
     txn_cluster_free(cluster);
 }
 
+/* A committed change of the TTL is locked on all copies, and a snapshot quorum needs them all. Only
+ * C, which joins, can have said yes without the value. */
+TEST(only_a_joining_replica_counts_without_the_value_that_its_locked_write_keeps)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    const struct bytes key = txn_cluster_key(cluster, "x");
+    struct version held = {.dot = {1ULL << 50, 1},
+                           .timestamp = 1,
+                           .kind = VERSION_VALUE,
+                           .flags = VERSION_SEPARATE,
+                           .payload_size = 1,
+                           .payload = BYTES_LITERAL("0")};
+    const struct attempt_item expire = {.stamp = {.timestamp = held.timestamp, .origin = held.dot},
+                                        .version = {.timestamp = 2,
+                                                    .expiry_ms = INT64_MAX,
+                                                    .kind = VERSION_VALUE,
+                                                    .flags = VERSION_SEPARATE,
+                                                    .payload_absent = true}};
+    struct buf record = arena_buf(&cluster->arena, 256);
+    struct backup backup;
+    struct object merged;
+
+    object_encode(&(struct object){.versions = &held, .versions_count = 1}, key, &record);
+    backup_init(&backup, cluster, (struct plan){0});
+    for (unsigned node = A; node <= C; node++) {
+        struct snapshot_partition *state = &backup.sources.descriptions[node].partitions[0];
+        state->old = (struct replica_set){2, 2, 1, {A, B}};
+        state->new = (struct replica_set){3, 3, 1, {A, B, C}};
+    }
+    for (unsigned lacking = A; lacking <= C; lacking++) {
+        struct snapshot_copies copies = snapshot_sources_copies(&backup.sources, 0);
+        for (unsigned node = A; node <= C; node++) {
+            copies.items[node].locked = &expire;
+            copies.items[node].record = node == lacking ? (struct bytes){0} : buf_bytes(&record);
+        }
+        ck_assert_int_eq(
+            snapshot_sources_merge(&backup.sources, &copies, key, &cluster->arena, &merged),
+            lacking == C ? SNAPSHOT_MERGED_ALL : SNAPSHOT_MERGED_TOO_FEW);
+    }
+    ck_assert_int_eq(value_of(&backup, &merged), '0');
+    ck_assert_int_eq(object_top(&merged)->expiry_ms, INT64_MAX);
+    backup_release(&backup);
+    txn_cluster_free(cluster);
+}
+
 TEST(a_locked_write_does_not_revive_a_key_that_was_deleted_since)
 {
     struct txn_cluster *cluster = cluster_with_x_and_y(3);
@@ -1080,4 +1125,5 @@ UNIT_MAIN(values_come_from_the_nearest_copy_and_only_differences_from_the_others
           a_malformed_repeated_or_foreign_description_is_refused,
           one_wrong_clock_does_not_move_the_time_of_a_snapshot,
           a_handoff_needs_both_sets_in_the_latest_epoch,
+          only_a_joining_replica_counts_without_the_value_that_its_locked_write_keeps,
           records_that_a_fill_loads_after_the_snapshot_are_not_read)
