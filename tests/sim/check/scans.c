@@ -320,9 +320,12 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
                       memcmp(reply->text.data, "TRYAGAIN", 8) == 0;
 
     trace_line(&sim->trace, sim->now_ns, "scanner > %s", has_failed ? "an error" : "done");
+    /* Excuse: RF.CHANGES stores its cursors with causal writes. Like RF.SET, it may end with
+     * -UNCERTAIN if such a write had just been forwarded to a node that fails (guarantee 18). */
     const struct command command = {.kind = COMMAND_OTHER,
                                     .name = scans->kind >= CONSUME ? "RF.CHANGES"
                                                                    : "the client that scans",
+                                    .is_unrepeatable = scans->kind >= CONSUME,
                                     .is_of_consumer = scans->kind >= CONSUME,
                                     .sent_ns = scans->sent_ns};
     refusals_check(sim, scans->node, NULL, &command, reply);
