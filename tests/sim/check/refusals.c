@@ -38,8 +38,9 @@ struct sim_refusals {
     size_t sets_count;
     /* When each client of client.h last had a command refused for lack of its quorums, or 0. */
     uint64_t refused_ns[CLIENTS_MAX];
-    uint64_t formed_ns; /* When a node was first seen to serve, or 0. */
-    uint32_t served;    /* The mask of the nodes that have been seen to serve. */
+    uint64_t busy_ns[CLIENTS_MAX]; /* The same, but only if the error was -BUSY. */
+    uint64_t formed_ns;            /* When a node was first seen to serve, or 0. */
+    uint32_t served;               /* The mask of the nodes that have been seen to serve. */
 };
 
 /* -- Faults. */
@@ -497,6 +498,32 @@ static uint32_t partition_of_other(const struct sim *sim, const struct resp_valu
     return partition_after(sim, reply, "TRYAGAIN no quorum: too few replicas of partition ");
 }
 
+/* Return whether a -BUSY may be that of another command in the pipeline, which lacks its quorums.
+ * An earlier command has had the same error, and a later one is still in flight. */
+static bool shares_busy(const struct sim *sim, const struct sim_client *client,
+                        const struct request *request, const struct resp_value *reply)
+{
+    /* Excuse: If a commit needs a replica whose store is stalled, the transactions of a pipeline
+     * that share it all end with -BUSY. That error names no partition, so it is allowed if another
+     * command that was in flight on the same connection lacks its quorums. */
+    if (client == NULL || !resp_is_error(reply, "BUSY")) {
+        return false;
+    }
+    if (sim->refusals->busy_ns[client->index] >= request->command->sent_ns) {
+        return true;
+    }
+    for (unsigned i = 0; i < client->count; i++) {
+        const struct command *later = &client->commands[(client->first + i) % COMMANDS_MAX];
+        const struct request other = {request->node, later,
+                                      subject_of_command(sim, later, request->node).partitions};
+        uint32_t failed;
+        if (!has_quorums(sim, &other, &failed)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void refusals_check(struct sim *sim, unsigned node, const struct sim_client *client,
                     const struct command *command, const struct resp_value *reply)
 {
@@ -522,11 +549,15 @@ void refusals_check(struct sim *sim, unsigned node, const struct sim_client *cli
         if (client != NULL) {
             sim->refusals->refused_ns[client->index] = sim->now_ns;
         }
+        if (client != NULL && resp_is_error(reply, "BUSY")) {
+            sim->refusals->busy_ns[client->index] = sim->now_ns;
+        }
         return;
     }
     excuses_on_failed_nodes(sim, failed);
     note_cut_off_replicas(sim, &request);
-    if (has_waited_for_refused(sim, client, command, reply) || excuses_allow(sim, &anomaly)) {
+    if (has_waited_for_refused(sim, client, command, reply) ||
+        shares_busy(sim, client, &request, reply) || excuses_allow(sim, &anomaly)) {
         return;
     }
     sim_fail(sim, failed == 0 ? CHECK_CLEAN : CHECK_BYSTANDER,
