@@ -38,9 +38,10 @@ struct sim_refusals {
     size_t sets_count;
     /* When each client of client.h last had a command refused for lack of its quorums, or 0. */
     uint64_t refused_ns[CLIENTS_MAX];
-    uint64_t busy_ns[CLIENTS_MAX]; /* The same, but only if the error was -BUSY. */
-    uint64_t formed_ns;            /* When a node was first seen to serve, or 0. */
-    uint32_t served;               /* The mask of the nodes that have been seen to serve. */
+    uint32_t refused_partitions[CLIENTS_MAX]; /* The mask of those that this command needed. */
+    uint64_t busy_ns[CLIENTS_MAX];            /* Like refused_ns, but only for -BUSY. */
+    uint64_t formed_ns;                       /* When a node was first seen to serve, or 0. */
+    uint32_t served; /* The mask of the nodes that have been seen to serve. */
 };
 
 /* -- Faults. */
@@ -524,6 +525,28 @@ static bool shares_busy(const struct sim *sim, const struct sim_client *client,
     return false;
 }
 
+/* Return the mask of the partition that has left the pipeline of `command` in doubt, or 0. */
+static uint32_t partition_in_doubt(const struct sim *sim, const struct sim_client *client,
+                                   const struct command *command, const struct resp_value *reply)
+{
+    /* Excuse: The transactions of a pipeline can be forwarded together. If the answer is lost, and
+     * the partition of one of them lacks a quorum, their node cannot learn whether their shared
+     * commit has happened. All of them then end with an -UNCERTAIN that names this partition. */
+    uint32_t named = partition_after(sim, reply, "UNCERTAIN too few replicas of partition ");
+
+    if (named == 0 || client == NULL) {
+        return 0;
+    }
+    uint32_t shared = sim->refusals->refused_ns[client->index] >= command->sent_ns
+                          ? sim->refusals->refused_partitions[client->index]
+                          : 0;
+    for (unsigned i = 0; i < client->count; i++) {
+        const struct command *later = &client->commands[(client->first + i) % COMMANDS_MAX];
+        shared |= subject_of_command(sim, later, client->node).partitions;
+    }
+    return named & shared;
+}
+
 void refusals_check(struct sim *sim, unsigned node, const struct sim_client *client,
                     const struct command *command, const struct resp_value *reply)
 {
@@ -531,6 +554,7 @@ void refusals_check(struct sim *sim, unsigned node, const struct sim_client *cli
     uint32_t failed;
 
     request.partitions |= partition_of_other(sim, reply);
+    request.partitions |= partition_in_doubt(sim, client, command, reply);
     if (reply->type != RESP_ERROR || is_caused_by_client(sim, client, command, reply)) {
         if (has_quorums(sim, &request, &failed)) {
             sim_mark(sim, failed == 0 ? MARK_SERVED_HEALTHY : MARK_SERVED_BESIDE_FAULT);
@@ -548,6 +572,7 @@ void refusals_check(struct sim *sim, unsigned node, const struct sim_client *cli
     if (!has_quorums(sim, &request, &failed) && is_for_retry(reply)) {
         if (client != NULL) {
             sim->refusals->refused_ns[client->index] = sim->now_ns;
+            sim->refusals->refused_partitions[client->index] = request.partitions;
         }
         if (client != NULL && resp_is_error(reply, "BUSY")) {
             sim->refusals->busy_ns[client->index] = sim->now_ns;
