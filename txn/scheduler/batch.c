@@ -44,6 +44,7 @@ struct txn_batch {
     uint32_t reserved_attempts;  /* That have begun since the waiting writes last passed. */
     uint64_t reserved_since_ns;
     uint64_t reserved_until_ns; /* A reservation of many keys lasts at least until then. */
+    uint64_t needed_until_ns;   /* The latest end that a conflict has given the reservation. */
 };
 
 static struct txn_job *job_at(struct list *item)
@@ -308,7 +309,10 @@ static void end_reservation(struct txn_batch *batch)
     batch->reserved_attempts = 0;
 }
 
-/* Reserve the keys of the attempt that has just failed, for long enough to cover the next one. */
+/* Reserve the keys of the attempt that has just failed, for long enough to cover the next one.
+ *
+ * The reservation never becomes shorter. An attempt that a lock on this node refuses takes no time,
+ * but the next one waits for that lock and reads through a quorum. */
 static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
 {
     struct env *env = batch->batches->env;
@@ -322,7 +326,9 @@ static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
         batch->reserved_since_ns = env->now.ns;
     }
     collect_reserved_keys(batch);
-    uint64_t hold_ns = backoff_ns + RESERVATION_FACTOR * (env->now.ns - batch->attempt_began_ns);
+    uint64_t next_ns = backoff_ns + RESERVATION_FACTOR * (env->now.ns - batch->attempt_began_ns);
+    batch->needed_until_ns = MAX(batch->needed_until_ns, env->now.ns + next_ns);
+    uint64_t hold_ns = batch->needed_until_ns - env->now.ns;
     announce(batch, (uint32_t)MIN(RESERVATION_MIN_MS + hold_ns / NS_PER_MS, (uint64_t)UINT32_MAX));
 }
 

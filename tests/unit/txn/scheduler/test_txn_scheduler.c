@@ -912,6 +912,27 @@ TEST(a_slow_attempt_is_repeated_after_the_writes_in_flight)
     world_release();
 }
 
+/* The first and third attempts are slow, and the second fails at once. */
+TEST(a_quick_conflict_does_not_shorten_a_reservation)
+{
+    world_init(3);
+    const struct op set = {.kind = OP_SET, .key = letter_key('x'), .timeout_ms = TIMEOUT_MS};
+    const struct outcome_of_request *result = start(0, "ix");
+    while (retries() < 2) {
+        world.commit_ms = retries() == 0 ? 2 * SLOW_ATTEMPT_MS : 1;
+        cell_of(set.key)->version++;
+        tick();
+    }
+    world.commit_ms = 2 * SLOW_ATTEMPT_MS;
+    while (!result->done) {
+        txn_scheduler_start_op(&world.nodes[1].scheduler, &set, (struct callback){0});
+        run_ms(20);
+    }
+    ck_assert_int_eq(result->outcome, OUTCOME_DONE);
+    ck_assert_uint_eq(retries(), 2);
+    world_release();
+}
+
 /* Guarantee 16: the peer never learns that the sender is gone, and slow conflicts gain no time. */
 TEST(a_peer_commits_no_job_after_its_term)
 {
@@ -995,5 +1016,6 @@ UNIT_MAIN(
     large_jobs_wait_for_memory_for_as_long_as_others_finish,
     a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes,
     plain_writes_pass_a_reservation_that_does_not_help,
+    a_quick_conflict_does_not_shorten_a_reservation,
     a_slow_attempt_is_repeated_after_the_writes_in_flight, a_peer_commits_no_job_after_its_term,
     a_write_that_returns_after_a_long_pause_is_not_started)
