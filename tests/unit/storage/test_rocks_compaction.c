@@ -4,12 +4,16 @@
 
 #include <ftw.h>
 #include <glob.h>
+#include <pthread.h>
 #include <rocksdb/c.h>
+#include <semaphore.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/prng.h"
 #include "storage/rocks_db.h"
+#include "storage/rocks_property.h"
 #include "tests/lib/unit.h"
 
 enum {
@@ -127,6 +131,14 @@ static uint64_t written_bytes(void)
     return bytes;
 }
 
+/* A compaction can wait forever for its own flush if another is due, unless a second thread calls
+ * rocks_compaction_resume_flush. A test therefore flushes first, as the compactor does. */
+static void run_step(const struct rocks_step *step)
+{
+    ck_assert_int_eq(rocks_flush(storage), OK);
+    ck_assert_int_eq(rocks_compaction_run(storage, step), OK);
+}
+
 static void run_gc(struct rocks_gc *gc)
 {
     for (bool has_swept = true; has_swept;) {
@@ -134,7 +146,7 @@ static void run_gc(struct rocks_gc *gc)
         struct rocks_plan sweep;
         ck_assert_int_eq(rocks_plan_sweep(storage, gc, UINT64_MAX, &sweep), OK);
         for (size_t i = 0; i < sweep.count; i++) {
-            ck_assert_int_eq(rocks_compaction_run(storage, &sweep.steps[i]), OK);
+            run_step(&sweep.steps[i]);
         }
         has_swept = sweep.count > 0;
         ck_assert(!has_swept || rocks_compaction_end_sweep(storage) == OK);
@@ -146,11 +158,8 @@ static void run_gc(struct rocks_gc *gc)
 
 static void run_plan(struct rocks_plan *plan)
 {
-    if (plan->count > 0) {
-        ck_assert_int_eq(rocks_flush(storage), OK);
-    }
     for (size_t i = 0; i < plan->count; i++) {
-        ck_assert_int_eq(rocks_compaction_run(storage, &plan->steps[i]), OK);
+        run_step(&plan->steps[i]);
     }
     run_gc(&plan->gc);
     rocks_plan_release(plan);
@@ -240,8 +249,7 @@ static uint64_t continue_pass(uint64_t now_s)
 
     rocks_pass_init(&pass, directory, AGE_S);
     for (size_t left = rocks_pass_count_due(&pass, storage, now_s); left > 0; left--) {
-        ck_assert_int_eq(rocks_flush(storage), OK);
-        ck_assert_int_eq(rocks_compaction_run(storage, &pass.plan.steps[pass.next]), OK);
+        run_step(&pass.plan.steps[pass.next]);
         rocks_pass_advance(&pass);
     }
     for (struct rocks_gc gc; rocks_pass_is_gc_due(&pass, now_s, &gc);) {
@@ -565,6 +573,7 @@ static enum storage_dropped drop(unsigned first, unsigned end, bool only_checks)
 static void compact_drops(void)
 {
     while (rocks_has_due_drop(storage, true /* has_space */)) {
+        ck_assert_int_eq(rocks_flush(storage), OK); /* See run_step. */
         ck_assert_int_eq(rocks_compaction_run_drop(storage), OK);
     }
 }
@@ -749,7 +758,67 @@ TEST(a_drop_frees_blob_files)
     close_store();
 }
 
-UNIT_MAIN(a_drop_frees_its_range_and_rewrites_only_the_files_at_its_ends,
+/* -- A flush request that RocksDB forgets. */
+
+static atomic_bool holds_next_sync, has_compacted;
+static sem_t sync_began, sync_may_end;
+
+int fdatasync(int fd)
+{
+    if (atomic_exchange(&holds_next_sync, false)) {
+        (void)sem_post(&sync_began);
+        (void)sem_wait(&sync_may_end);
+    }
+    return fsync(fd);
+}
+
+static void *compact_data(void *err)
+{
+    *(enum err *)err = rocks_compaction_run(storage, &(struct rocks_step){.family = STORAGE_DATA});
+    atomic_store(&has_compacted, true);
+    return NULL;
+}
+
+static uint64_t data_property(const char *name)
+{
+    return rocks_property(rocks_db_of(storage), STORAGE_DATA, name);
+}
+
+/* A flush syncs the WAL after it has chosen its memtables, and then clears all requests for a
+ * flush. The compaction makes its request during that sync. The C API has no events, so the test
+ * polls. */
+TEST(a_compaction_that_begins_during_the_start_of_a_flush_ends)
+{
+    enum { POLL_US = 1000, MEMTABLES_FLUSHED = BUFFER_SIZE / ROCKS_WRITE_BUFFER_BYTES_MIN };
+    enum err err = ERR_IO;
+    pthread_t thread;
+
+    open_store();
+    ck_assert(sem_init(&sync_began, 0, 0) == 0 && sem_init(&sync_may_end, 0, 0) == 0);
+    atomic_store(&holds_next_sync, true);
+    for (unsigned slot = 0; data_property("rocksdb.num-immutable-mem-table") < MEMTABLES_FLUSHED;
+         slot++) {
+        put(STORAGE_DATA, slot, VALUE_SIZE);
+    }
+    ck_assert_int_eq(sem_wait(&sync_began), 0);
+
+    ck_assert_int_eq(pthread_create(&thread, NULL, compact_data, &err), 0);
+    while (data_property("rocksdb.num-immutable-mem-table") == MEMTABLES_FLUSHED) {
+        usleep(POLL_US);
+    }
+    ck_assert_int_eq(sem_post(&sync_may_end), 0);
+    while (!atomic_load(&has_compacted)) {
+        rocks_compaction_resume_flush(storage);
+        usleep(POLL_US);
+    }
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_int_eq(err, OK);
+    ck_assert_uint_eq(data_property("rocksdb.num-immutable-mem-table"), 0);
+    close_store();
+}
+
+UNIT_MAIN(a_compaction_that_begins_during_the_start_of_a_flush_ends,
+          a_drop_frees_its_range_and_rewrites_only_the_files_at_its_ends,
           no_range_deletion_stays_wherever_the_keys_were,
           no_range_deletion_stays_if_the_keys_were_only_in_memory,
           a_range_that_another_compaction_has_removed_is_not_compacted,
