@@ -189,6 +189,21 @@ START_TEST(a_cut_between_members_without_a_common_partition_holds_back_a_restart
 }
 END_TEST
 
+/* Check that `next` may not restart while the link between `from` and `to` stays cut for `cut_ms`,
+ * and that it may once the link is healed. */
+static void check_restart_waits_for_link(unsigned next, unsigned from, unsigned to, unsigned cut_ms)
+{
+    for (unsigned ms = 0; ms < cut_ms; ms += 2) {
+        ck_assert_msg(status_has(next, "safe_to_restart:no"),
+                      "%u is safe after %u ms of the cut between %u and %u", next, ms, from, to);
+        run_ms(2);
+    }
+    sides[0] = sides[1] = 0;
+    cluster_heal(&cluster, from, to);
+    run_ms(5000);
+    ck_assert(status_has(next, "safe_to_restart:yes"));
+}
+
 /* In a rolling restart, the next node may be the first to which the previous one connects. */
 START_TEST(a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all)
 {
@@ -205,15 +220,7 @@ START_TEST(a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all)
             sides[0] = 1ULL << restarted;
             sides[1] = 1ULL << late;
             cluster_start(&cluster, restarted);
-            for (unsigned ms = 0; ms < 1500; ms += 2) {
-                ck_assert_msg(status_has(next, "safe_to_restart:no"),
-                              "variant %u is safe after %u ms", variant, ms);
-                run_ms(2);
-            }
-            sides[0] = sides[1] = 0;
-            cluster_heal(&cluster, restarted, late);
-            run_ms(5000);
-            ck_assert(status_has(next, "safe_to_restart:yes"));
+            check_restart_waits_for_link(next, restarted, late, 1500);
         }
         cluster_release(&cluster);
     }
@@ -233,14 +240,7 @@ START_TEST(a_member_without_a_common_partition_holds_back_a_restart_until_it_rea
     while (!link_is_up(&core(next)->links, other)) {
         run_ms(2);
     }
-    for (unsigned ms = 0; ms < 3000; ms += 2) {
-        ck_assert_msg(status_has(next, "safe_to_restart:no"), "safe after %u ms", ms);
-        run_ms(2);
-    }
-    sides[0] = sides[1] = 0;
-    cluster_heal(&cluster, other, holder);
-    run_ms(5000);
-    ck_assert(status_has(next, "safe_to_restart:yes"));
+    check_restart_waits_for_link(next, other, holder, 3000);
     cluster_release(&cluster);
 }
 END_TEST
