@@ -501,7 +501,8 @@ static bool peer_was_unable(const struct txn_job *job)
     for (uint32_t i = 0; i < job->programs_count; i++) {
         enum outcome outcome = job->programs[i].outcome;
         if (outcome != OUTCOME_NO_QUORUM && outcome != OUTCOME_DISK_FULL &&
-            outcome != OUTCOME_BUSY && outcome != OUTCOME_NO_MEMORY && outcome != OUTCOME_BLOCKED) {
+            outcome != OUTCOME_UNREADABLE && outcome != OUTCOME_BUSY &&
+            outcome != OUTCOME_NO_MEMORY && outcome != OUTCOME_BLOCKED) {
             return false;
         }
     }

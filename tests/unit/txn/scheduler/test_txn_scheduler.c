@@ -471,6 +471,27 @@ TEST(a_job_that_is_uncertain_at_its_peer_is_repeated)
     }
 }
 
+/* The peer may lack the link to a replica, and so depend on another that cannot read its copy. */
+TEST(a_job_returns_from_a_peer_that_could_not_use_enough_replicas)
+{
+    static const enum outcome FAILURES[] = {OUTCOME_NO_QUORUM, OUTCOME_DISK_FULL,
+                                            OUTCOME_UNREADABLE};
+
+    for (size_t i = 0; i < ARRAY_COUNT(FAILURES); i++) {
+        world_init(3);
+        contend_for_x();
+        world.failing_key = 'x';
+        world.failure = FAILURES[i];
+        start(1, "ix");
+        run_ms(COMMIT_MS + 1);
+        world.failing_key = 0;
+        assert_all_done();
+        ck_assert_uint_eq(stats_of(1).txn_forwarded, 2);
+        ck_assert_uint_eq(stored('x'), 3);
+        world_release();
+    }
+}
+
 TEST(a_large_job_and_a_large_output_stay_at_the_node_of_the_client)
 {
     for (unsigned is_output = 0; is_output < 2; is_output++) {
@@ -1000,6 +1021,7 @@ UNIT_MAIN(
     a_large_job_and_a_large_output_stay_at_the_node_of_the_client,
     the_repeats_of_one_batch_end_in_one_round, a_short_script_survives_the_failure_of_its_node,
     a_forwarded_job_keeps_its_mark_as_a_script, a_node_with_a_full_disk_forwards_its_writes,
+    a_job_returns_from_a_peer_that_could_not_use_enough_replicas,
     a_stopping_node_declines_a_forward, a_token_applies_once_through_any_node_until_it_expires,
     an_unavailable_partition_fails_only_the_jobs_that_need_it,
     a_job_waits_for_a_suspect_replica_until_its_timeout, an_uncertain_commit_is_never_repeated,
