@@ -14,7 +14,8 @@ static struct sizes sizes_in(const struct replica_set *set, const struct options
                              const struct round_options *options)
 {
     bool below_n = set->count < config->n;
-    uint8_t r = options->r, w = options->w;
+    uint8_t r = options->r != 0 ? options->r : (uint8_t)config->r;
+    uint8_t w = options->w != 0 ? options->w : (uint8_t)config->w;
     struct sizes sizes = {set->r, set->w};
 
     if (!options->may_lower || r >= config->r) {
@@ -23,10 +24,10 @@ static struct sizes sizes_in(const struct replica_set *set, const struct options
     if (!options->may_lower || w >= config->w) {
         w = MAX(w, set->w);
     }
-    if (r != 0 && (!below_n || r == ROUND_ALL_REPLICAS)) {
+    if (!below_n || r == ROUND_ALL_REPLICAS) {
         sizes.r = MIN(r, set->count);
     }
-    if (w != 0 && !below_n) {
+    if (!below_n) {
         sizes.w = MIN(w, set->count);
     }
     if (options->needs_majority) {

@@ -96,7 +96,7 @@ struct round_options {
     struct arena *arena;
     struct bytes key;
     uint16_t partition;
-    uint8_t r, w;        /* 0: the defaults of each replica set. */
+    uint8_t r, w;        /* 0: the defaults at the time of each placement. */
     bool may_lower;      /* `r` and `w` apply even if they are below the defaults. */
     bool w_includes_r;   /* W is at least R in each replica set, for a write without a query. */
     bool needs_majority; /* R and W are at least a majority in each replica set. */

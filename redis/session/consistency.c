@@ -66,8 +66,6 @@ unsigned consistency_quorum_size(const struct cluster_view *view,
 static bool resolve_scope(const struct session *session, const struct consistency_request *request,
                           struct consistency_options *options, struct reply *reply)
 {
-    const struct options_database *database =
-        &session->clients->options->databases[session->database];
     unsigned asked = MAX(request->r, request->w);
 
     options->regional = consistency_is_regional(session, request);
@@ -92,8 +90,8 @@ static bool resolve_scope(const struct session *session, const struct consistenc
                            local_n, asked);
         return false;
     }
-    options->r = (uint8_t)first_set(request->r, first_set(session->consistency.r, database->r));
-    options->w = (uint8_t)first_set(request->w, first_set(session->consistency.w, database->w));
+    options->r = options->chosen_r;
+    options->w = options->chosen_w;
     return true;
 }
 
@@ -105,8 +103,9 @@ bool consistency_resolve(const struct session *session, const struct consistency
     const struct consistency_request *saved = &session->consistency;
     unsigned database_r = first_set(database->r, node->r);
     unsigned database_w = first_set(database->w, node->w);
-    unsigned r = first_set(request->r, first_set(saved->r, database_r));
-    unsigned w = first_set(request->w, first_set(saved->w, database_w));
+    unsigned chosen_r = first_set(request->r, first_set(saved->r, database->r));
+    unsigned chosen_w = first_set(request->w, first_set(saved->w, database->w));
+    unsigned r = first_set(chosen_r, node->r), w = first_set(chosen_w, node->w);
     enum requested_mode mode = mode_of(session, request);
     enum sloppy_option sloppy = request->sloppy != SLOPPY_DEFAULT ? request->sloppy : saved->sloppy;
     enum consistency database_mode = database_mode_of(session);
@@ -138,6 +137,8 @@ bool consistency_resolve(const struct session *session, const struct consistency
     *options = (struct consistency_options){
         .r = (uint8_t)r,
         .w = (uint8_t)w,
+        .chosen_r = (uint8_t)chosen_r,
+        .chosen_w = (uint8_t)chosen_w,
         .one_round = one_round,
         .sloppy = one_round &&
                   (sloppy == SLOPPY_DEFAULT ? options_database_sloppy(node, session->database)

@@ -32,6 +32,10 @@ struct consistency_request {
 /* The options in effect for the operations of a call. */
 struct consistency_options {
     uint8_t r, w; /* If regional, 0 stands for the majority of the region's replicas. */
+    /* The R and W that the request, session or database has set, or 0. Operations carry these and
+     * not the cluster's defaults, which can change while an operation is in flight. */
+    uint8_t chosen_r, chosen_w;
+    bool needs_majority; /* As in struct op. */
     bool regional;
     bool one_round;         /* The `quorum` mode; otherwise linearizable. */
     bool sloppy;            /* Fallback nodes may count towards W. */

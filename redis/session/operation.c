@@ -141,6 +141,10 @@ static struct guarded_op *guard_op(const struct call *call, struct op *op)
         op->kind == OP_BULK_WRITE) {
         return NULL;
     }
+    /* The guarantees are derived from R and W, so these must not fall with the defaults. */
+    op->r = op->r != 0 ? op->r : call->consistency.r;
+    op->w = op->w != 0 ? op->w : call->consistency.w;
+    op->needs_majority = false;
     struct guarded_op *guarded = mem_alloc_zero(1, sizeof(*guarded) + op->key.size);
     guarded->op = *op;
     guarded->digest = op->kind == OP_SET ? guarantees_digest(op->value, op->expiry_ms) : 0;
@@ -438,8 +442,9 @@ struct op operation_for_key(const struct call *call, enum op_kind kind, struct b
         .one_round = call->consistency.one_round,
         .sloppy = call->consistency.sloppy,
         .regional = call->consistency.regional,
-        .r = call->consistency.r,
-        .w = call->consistency.w,
+        .r = call->consistency.chosen_r,
+        .w = call->consistency.chosen_w,
+        .needs_majority = call->consistency.needs_majority,
         .timeout_ms = call->consistency.timeout_ms,
         .waited_ms = call->consistency.waited_ms,
         .key = key,

@@ -232,6 +232,9 @@ void outcome_record_write(struct call *call, const struct op_result *result)
     if (call->consistency.regional) {
         acks = consistency_quorum_size(view, &call->consistency, call->consistency.w);
     }
+    if (call->consistency.chosen_w == 0 && result->needed > 0) {
+        acks = MIN(acks, (unsigned)result->needed); /* The default may have fallen meanwhile. */
+    }
     if (done && result->fallbacks > call->fallbacks) {
         call->fallbacks = result->fallbacks;
     }

@@ -132,6 +132,9 @@ enum run run_flush(struct invocation *in)
     }
     consistency->r = (uint8_t)MAX(consistency->r == 0 ? view->r : consistency->r, majority);
     consistency->w = (uint8_t)MAX(consistency->w == 0 ? view->w : consistency->w, majority);
+    consistency->needs_majority = consistency->chosen_r == 0 && consistency->chosen_w == 0;
+    consistency->chosen_r = consistency->r;
+    consistency->chosen_w = consistency->w;
     if (in->session->nested != NULL) {
         return database == KEY_DATABASE_ALL ? key_scan_flush(in, 0, QUORUM_DATABASES - 1)
                                             : key_scan_flush(in, database, database);

@@ -388,7 +388,7 @@ static bool next_page(struct call *call)
                                                  : scan->wanted == 0;
     scan->query = (struct list_query){
         .database = scan->database,
-        .r = call->consistency.r,
+        .r = call->consistency.chosen_r,
         .regional = call->consistency.regional,
         .position = scan->position,
         .position_end = scan->end,

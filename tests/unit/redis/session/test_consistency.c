@@ -4,6 +4,7 @@
 #include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
+/* An `r` or `w` of 0 leaves the choice to the coordinator, which knows the current default. */
 static void expect_options(struct fake *fake, const char *line, unsigned r, unsigned w,
                            bool one_round)
 {
@@ -18,14 +19,14 @@ static void expect_options(struct fake *fake, const char *line, unsigned r, unsi
 TEST(lower_r_or_w_means_quorum_and_higher_stays_linearizable)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    expect_options(fake, "GET k", 2, 2, false);
-    expect_options(fake, "RF.WITH R 1 GET k", 1, 2, true);
-    expect_options(fake, "RF.WITH R 3 GET k", 3, 2, false);
-    expect_options(fake, "RF.WITH W 3 SET k v", 2, 3, false);
+    expect_options(fake, "GET k", 0, 0, false);
+    expect_options(fake, "RF.WITH R 1 GET k", 1, 0, true);
+    expect_options(fake, "RF.WITH R 3 GET k", 3, 0, false);
+    expect_options(fake, "RF.WITH W 3 SET k v", 0, 3, false);
     expect_options(fake, "RF.WITH w 1 r 3 SET k v", 3, 1, true);
-    expect_options(fake, "RF.WITH CONSISTENCY quorum SET k v", 2, 2, true);
-    expect_options(fake, "RF.WITH CONSISTENCY linearizable R 3 GET k", 3, 2, false);
-    expect_options(fake, "RF.WITH TIMEOUT 50 GET k", 2, 2, false);
+    expect_options(fake, "RF.WITH CONSISTENCY quorum SET k v", 0, 0, true);
+    expect_options(fake, "RF.WITH CONSISTENCY linearizable R 3 GET k", 3, 0, false);
+    expect_options(fake, "RF.WITH TIMEOUT 50 GET k", 0, 0, false);
     ck_assert_uint_eq(fake->last.timeout_ms, 50);
     fake->view.n = 2; /* A cluster of two members limits N, R and W. */
     expect(fake, "RF.CONSISTENCY GET",
@@ -37,12 +38,12 @@ TEST(lower_r_or_w_means_quorum_and_higher_stays_linearizable)
     expect_options(fake, "RF.WITH R 2 W 2 GET k", 2, 2, false);
     expect(fake, "RF.CONSISTENCY SET default", "+OK\r\n");
     expect(fake, "RF.CONSISTENCY SET quorum", "+OK\r\n");
-    expect_options(fake, "GET k", 2, 2, true);
+    expect_options(fake, "GET k", 0, 0, true);
     expect(fake, "RF.CONSISTENCY GET",
            "*12\r\n$1\r\nn\r\n:3\r\n$1\r\nr\r\n:2\r\n$1\r\nw\r\n:2\r\n$11\r\nconsistency\r\n"
            "$6\r\nquorum\r\n$6\r\nsloppy\r\n$2\r\nno\r\n$5\r\nscope\r\n$6\r\nglobal\r\n");
     expect(fake, "RESET", "+RESET\r\n");
-    expect_options(fake, "GET k", 2, 2, false);
+    expect_options(fake, "GET k", 0, 0, false);
     fake_free(fake);
 }
 END_TEST
@@ -54,23 +55,23 @@ TEST(sloppy_can_be_set_by_request_session_or_database)
     fake->options.databases[4].consistency_set = true;
     fake->options.databases[4].consistency = CONSISTENCY_QUORUM;
     fake->options.databases[4].sloppy = SLOPPY_YES;
-    expect_options(fake, "RF.WITH CONSISTENCY quorum SET k v", 2, 2, true);
+    expect_options(fake, "RF.WITH CONSISTENCY quorum SET k v", 0, 0, true);
     ck_assert(!fake->last.sloppy);
-    expect_options(fake, "RF.WITH CONSISTENCY quorum SLOPPY yes SET k v", 2, 2, true);
+    expect_options(fake, "RF.WITH CONSISTENCY quorum SLOPPY yes SET k v", 0, 0, true);
     ck_assert(fake->last.sloppy);
     expect(fake, "RF.CONSISTENCY SET sloppy", "+OK\r\n");
-    expect_options(fake, "SET k v", 2, 2, true);
+    expect_options(fake, "SET k v", 0, 0, true);
     ck_assert(fake->last.sloppy);
-    expect_options(fake, "RF.WITH SLOPPY no SET k v", 2, 2, true);
+    expect_options(fake, "RF.WITH SLOPPY no SET k v", 0, 0, true);
     ck_assert(!fake->last.sloppy);
-    expect_options(fake, "RF.WITH CONSISTENCY linearizable SET k v", 2, 2, false);
+    expect_options(fake, "RF.WITH CONSISTENCY linearizable SET k v", 0, 0, false);
     ck_assert(!fake->last.sloppy);
     expect(fake, "RF.CONSISTENCY SET quorum SLOPPY no", "+OK\r\n");
-    expect_options(fake, "SET k v", 2, 2, true);
+    expect_options(fake, "SET k v", 0, 0, true);
     ck_assert(!fake->last.sloppy);
     expect(fake, "RF.CONSISTENCY SET default", "+OK\r\n");
     expect(fake, "SELECT 4", "+OK\r\n");
-    expect_options(fake, "SET k v", 2, 2, true);
+    expect_options(fake, "SET k v", 0, 0, true);
     ck_assert(fake->last.sloppy);
     expect(fake, "RF.FALLBACKS", ":0\r\n");
     fake_free(fake);
