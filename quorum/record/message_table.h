@@ -610,8 +610,10 @@ MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(3, uint32_t, number) /* Of the part, from 0. */
     FIELD_NUMBER(4, uint64_t, sent_hlc, .is_timestamp = true) /* When its ranks were chosen. */
     FIELD_NUMBER(5, uint64_t, wall_ms) /* The sender's wall clock, in Unix ms. */
-    /* The remaining fields are for an attempt that only reads. */
-    FIELD_NUMBER(6, uint32_t, left_ms) /* For how long the keys must be watched. */
+    /* If the attempt only reads: for how long the keys must be watched. Otherwise, from 2.3: for
+     * how long a further part may delay the sender's answers. */
+    FIELD_NUMBER(6, uint32_t, left_ms)
+    /* The next three fields are for an attempt that only reads. */
     FIELD_NUMBER(7, bool, is_last)     /* No further part follows. */
     FIELD_NUMBER(8, bool, rechecks)    /* The watches must hold. With items: from level 2. */
     FIELD_NUMBER(9, bool, ignores_fields) /* Hash fields may have expired meanwhile. */

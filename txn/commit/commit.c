@@ -676,6 +676,18 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
     buf_release(&items);
 }
 
+/* Return the field `left_ms` of the part that is being sent. */
+static uint32_t left_ms_of(const struct transaction *txn)
+{
+    const struct env *env = txn->protocol->env;
+    uint64_t left_ns = txn->pending.deadline_ns - MIN(txn->pending.deadline_ns, env->now.ns);
+
+    if (!txn->header.only_reads) {
+        return txn->is_bulk && txn->header.is_two_round ? env->config->request_timeout_ms : 0;
+    }
+    return txn->has_sent_last ? 0 : (uint32_t)MIN(left_ns / NS_PER_MS, (uint64_t)UINT32_MAX);
+}
+
 /* Send the items up to position `last` of `order` as the next part. If there are none, the part is
  * a further round of an attempt that only reads. With `ignores_fields`, the voters do not object to
  * what has expired since their first check. */
@@ -689,7 +701,6 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
          * RANK_HORIZON_MS behind that time. */
         hlc_next(env, 0);
     struct part part = encode_part(txn, last);
-    uint64_t left_ns = txn->pending.deadline_ns - MIN(txn->pending.deadline_ns, env->now.ns);
 
     ASSERT(txn->failure == OUTCOME_DONE);
     ASSERT(!rechecks || txn->header.only_reads);
@@ -720,6 +731,9 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
     enter(txn, VOTING);
     txn->sent_ns = env->now.ns;
     txn->late_ns = 0;
+    if (txn->is_bulk && txn->decision != NULL) {
+        txn_decision_note_bulk(txn->decision);
+    }
     trace_scope_stage(&txn->pending.trace, txn->header.only_reads ? "validate" : "vote");
     uint64_t outer = tracer_enter(&env->tracer, trace_scope_span(&txn->pending.trace));
     send_to_voters(
@@ -730,10 +744,7 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
                                           .number = txn->parts_count,
                                           .sent_hlc = sent_hlc,
                                           .wall_ms = wall_clock_reported_ms(env),
-                                          .left_ms = txn->header.only_reads && !txn->has_sent_last
-                                                         ? (uint32_t)MIN(left_ns / NS_PER_MS,
-                                                                         (uint64_t)UINT32_MAX)
-                                                         : 0,
+                                          .left_ms = left_ms_of(txn),
                                           .is_last = txn->header.only_reads && txn->has_sent_last,
                                           .rechecks = rechecks,
                                           .ignores_fields = ignores_fields}});

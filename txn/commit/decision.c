@@ -119,6 +119,7 @@ struct txn_decision {
     bool is_unanswered;       /* ASKING: the coordinator has not answered the latest question. */
     uint64_t asked_ns;        /* ASKING: when that question was sent. */
     uint64_t reported_ns;     /* VOTING: the beginning, or the last txn_decision_report_progress. */
+    uint64_t busy_until_ns;   /* VOTING: until then, the attempt may delay this node's probes. */
     uint32_t rounds_count;
     struct recovery *recovery; /* NULL until the first INQUIRE. */
     /* SPREADING: the coordinator is not among the asked voters, and has yet to confirm the
@@ -769,7 +770,10 @@ static void ask_or_inquire(struct txn_decision *decision)
                              .txn_inquire.header = decision->encoded});
     decision->is_unanswered = true;
     decision->asked_ns = env->now.ns;
-    wake_in(decision, answer_time_ns(decision, coordinator));
+    /* The answer may have to wait on its link behind the next part. */
+    const struct entry *entry = entry_find(&decision->all->voter->entries, decision->header.id);
+    uint64_t delay_ns = entry != NULL ? entry->delay_ms * NS_PER_MS : 0;
+    wake_in(decision, MAX(answer_time_ns(decision, coordinator), delay_ns));
 }
 
 /* Pause before the next round. If a live node has a higher ballot, the pause is long enough for
@@ -954,6 +958,14 @@ void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter)
     decision->flags[voter] |= MAY_ISSUE;
 }
 
+void txn_decision_note_bulk(struct txn_decision *decision)
+{
+    const struct env *env = decision->all->env;
+
+    ASSERT(decision->phase == VOTING);
+    decision->busy_until_ns = env->now.ns + env->config->request_timeout_ms * NS_PER_MS;
+}
+
 void txn_decision_report_progress(struct txn_decision *decision)
 {
     const struct env *env = decision->all->env;
@@ -1056,13 +1068,29 @@ bool txn_decisions_on_stalled(struct txn_decisions *decisions, const struct atte
     return true;
 }
 
+/* Return true if this node can still end its attempt, so that `asker` need not recover it.
+ *
+ * Probes may be late only because they wait behind a large part. If this node is cut off instead,
+ * the recovery begins later, so the requests that wait for the locks are told to keep waiting. */
+static bool keeps_attempt(struct txn_decision *decision, uint16_t asker)
+{
+    if (reaches_quorums(decision, asker)) {
+        return true;
+    }
+    if (decision->phase != VOTING || decision->all->env->now.ns >= decision->busy_until_ns) {
+        return false;
+    }
+    txn_decision_report_progress(decision);
+    return true;
+}
+
 /* Answer a voter that asks this node, as the coordinator, about an attempt. Unless the answer has
  * the outcome or says that this node is still working, the voter begins a recovery. */
 static void answer_asker(struct txn_decisions *decisions, uint16_t from,
                          const struct message *message)
 {
     struct reader in = reader_of(message->txn_inquire.header);
-    const struct txn_decision *decision =
+    struct txn_decision *decision =
         map_get(&decisions->by_id, attempt_id_key(attempt_id_decode(&in)));
     struct message response = {.type = MESSAGE_TXN_PROMISE, .request = message->request};
 
@@ -1070,7 +1098,7 @@ static void answer_asker(struct txn_decisions *decisions, uint16_t from,
         response.txn_promise.outcome =
             decision->phase == SPREADING ? decision->verdict : TXN_UNDECIDED;
         response.txn_promise.is_working =
-            decision->waiter.on_decided != NULL && reaches_quorums(decision, from);
+            decision->waiter.on_decided != NULL && keeps_attempt(decision, from);
         response.txn_promise.wall_ms = wall_clock_reported_ms(decisions->env);
     }
     send_message(decisions->env, from, &response);

@@ -58,6 +58,9 @@ struct txn_decision *txn_decision_new(struct txn_decisions *decisions,
 /* Record that the voter with this index has said yes to all parts. After a commit it can therefore
  * be chosen to issue the dots of the new versions (rule 10). */
 void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter);
+/* Record that a part of a large attempt is about to be sent. For request-timeout-ms, late
+ * probes then do not show that this node is cut off. */
+void txn_decision_note_bulk(struct txn_decision *decision);
 /* Tell the voters that the attempt is making progress, unless they have just been told or the
  * second round has begun. No waiter is called. */
 void txn_decision_report_progress(struct txn_decision *decision);

@@ -112,6 +112,7 @@ struct entry {
     struct list runnable;      /* In the voter's queue, or in no list. */
     uint64_t ack_request;      /* The LEARN that is answered when the outcome is applied, or 0. */
     uint16_t ack_member;
+    uint32_t delay_ms; /* For how long a further part may delay the coordinator's answers. */
     uint64_t news_ns;  /* When the attempt last made progress. */
     uint64_t told_ns;  /* When the coordinator last sent a part, or was told of progress. */
     uint64_t until_ns; /* `only_reads`: when the coordinator gives up. */

@@ -748,6 +748,7 @@ struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const stru
     part->ignores_fields = body->ignores_fields;
     entry_add_part(&voter->entries, entry, part);
     entry->news_ns = entry->told_ns = env->now.ns;
+    entry->delay_ms = MIN(body->left_ms, env->config->request_timeout_ms);
     entry->until_ns = env->now.ns + MIN(body->left_ms, (uint32_t)WATCH_MAX_MS) * NS_PER_MS;
     return entry;
 }

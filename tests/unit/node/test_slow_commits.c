@@ -47,7 +47,8 @@ static struct {
     unsigned keys_count, commands_count;
     struct client clients[CLIENTS_MAX]; /* The first one sends the large transaction. */
     unsigned clients_count;
-    bool has_failed; /* n1 is dead or paused. */
+    bool has_failed; /* n1 is dead, paused or cut off. */
+    bool is_cut;     /* n1 reaches only n2. */
     bool allows_errors;
     unsigned errors_count, uncertain_count;
     uint64_t longest_ns; /* Of the small commands. */
@@ -57,9 +58,8 @@ static struct {
 
 static struct route route(struct cluster *cluster, unsigned from, unsigned to)
 {
-    (void)from;
-    (void)to;
-    return (struct route){.delay_ns = cluster->network_ns + world.packet_delay_ns};
+    return (struct route){.delay_ns = cluster->network_ns + world.packet_delay_ns,
+                          .is_cut = world.is_cut && MIN(from, to) == 0 && MAX(from, to) > 1};
 }
 
 static void transmit(unsigned from, struct connection_bytes sent)
@@ -86,7 +86,8 @@ static void on_output(struct client *client, struct bytes bytes)
     arena_init(&arena, 1024);
     ck_assert_int_eq(resp_client_feed(&client->parser, bytes), OK);
     if (resp_client_next(&client->parser, &arena, &reply) == OK) {
-        ck_assert_msg(reply.type != RESP_ERROR || world.allows_errors,
+        ck_assert_msg(reply.type != RESP_ERROR || world.allows_errors ||
+                          (client->host == 0 && world.is_cut),
                       "%s on n%u after %u ms: %.*s", client->command, client->host + 1,
                       (unsigned)((now_ns - client->sent_ns) / NS_PER_MS), (int)reply.text.size,
                       reply.text.data);
@@ -395,6 +396,19 @@ TEST(requests_wait_for_the_recovery_of_a_commit)
     mutant_on = MUTANT_none;
 }
 
+/* For one timeout, n1 cannot tell the cut from a slow link, and keeps n2 from a recovery. */
+TEST(requests_wait_for_a_coordinator_that_is_cut_off)
+{
+    start();
+    set_syncs(50);
+    begin_large(WRITES_ALL, 3000, 8);
+    (void)add_client(1, "GET %u");
+    (void)add_client(1, "MGET %u %u");
+    cluster_run(&world.cluster, 10 * NS_PER_MS); /* All replicas have the locks by then. */
+    world.is_cut = world.has_failed = true;
+    finish(timeout_ms());
+}
+
 TEST(a_stuck_commit_fails_requests_after_their_timeout)
 {
     static const char *const PLAIN[] = {"GET %u", "SET %u 1", "KEYS %u", NULL};
@@ -427,4 +441,5 @@ UNIT_MAIN(requests_wait_for_the_syncs_of_a_commit_in_parts,
           transactions_wait_beyond_their_own_time_limit, a_flush_waits_for_a_slow_commit,
           requests_wait_while_a_commit_is_applied_without_its_coordinator,
           requests_wait_for_the_recovery_of_a_commit,
+          requests_wait_for_a_coordinator_that_is_cut_off,
           a_stuck_commit_fails_requests_after_their_timeout)

@@ -1105,7 +1105,43 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-UNIT_MAIN(a_single_read_of_a_transaction_passes_large_values,
+/* Run a command without small requests beside it, which would make the parts of a commit small. */
+static void run_alone(struct world *world, unsigned host, const char *pattern)
+{
+    const struct sent_command *command = send_command(world, host, pattern);
+
+    while (command->pattern != NULL) {
+        ck_assert_msg(world->cluster.now_ns <= command->due_ns, "a reply is missing");
+        cluster_run(&world->cluster, SMALL_INTERVAL_MS * NS_PER_MS);
+    }
+}
+
+/* Each large part occupies its links for 0.7 s, and delays the questions and probes behind it. */
+TEST(a_part_that_fills_a_link_does_not_abort_its_commit)
+{
+    struct world *world = world_new(RELEASE_2_1);
+
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        run_alone(world, host, "MSET a 1 b 1 c ~900000 d ~900000");
+        run_alone(world, host, "MSET a 1 b 1 c ~900000"); /* This one has only one part. */
+    }
+    world_free(world);
+}
+
+TEST(a_part_of_small_values_does_not_abort_its_commit)
+{
+    struct world *world = world_new(LINEARIZABLE);
+
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        run_alone(world, host,
+                  "EVAL for\ti=1,300\tdo\tredis.call('SET','{k}'..i,ARGV[1])end 0 ~12000");
+    }
+    world_free(world);
+}
+
+UNIT_MAIN(a_part_that_fills_a_link_does_not_abort_its_commit,
+          a_part_of_small_values_does_not_abort_its_commit,
+          a_single_read_of_a_transaction_passes_large_values,
           the_reads_of_a_transaction_share_the_window, receipts_do_not_fill_a_link,
           a_page_of_keys_waits_for_its_reads,
           a_write_does_not_wait_behind_an_upload_that_began_during_its_query,
