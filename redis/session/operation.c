@@ -142,8 +142,12 @@ static struct guarded_op *guard_op(const struct call *call, struct op *op)
         return NULL;
     }
     /* The guarantees are derived from R and W, so these must not fall with the defaults. */
-    op->r = op->r != 0 ? op->r : call->consistency.r;
-    op->w = op->w != 0 ? op->w : call->consistency.w;
+    if (op->r == 0) {
+        op->r = call->consistency.r;
+    }
+    if (op->w == 0) {
+        op->w = call->consistency.w;
+    }
     op->needs_majority = false;
     struct guarded_op *guarded = mem_alloc_zero(1, sizeof(*guarded) + op->key.size);
     guarded->op = *op;
