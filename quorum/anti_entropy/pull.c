@@ -797,10 +797,11 @@ static void on_merged(struct anti_entropy *anti_entropy, uint16_t from,
         begin_transfer_if_needed(anti_entropy, response->partition);
     }
     /* A push (transfer/push.h) does not wait for the grace period. Its writes may still be in
-     * flight from a replica that has yet to report them. */
-    if (!progressed && mask_has(pull->unverified, (unsigned)replica) &&
-        is_overdue(env, pull, (unsigned)replica) && has_new_dots(partition, response) &&
-        all_have_reported(anti_entropy, response->partition)) {
+     * flight from a replica that has yet to report them. A sender that already suspects a loss
+     * would refuse the transfer. Its scrub either clears it, or has its dot set discarded. */
+    if (!progressed && !response->pull_response.may_lack &&
+        mask_has(pull->unverified, (unsigned)replica) && is_overdue(env, pull, (unsigned)replica) &&
+        has_new_dots(partition, response) && all_have_reported(anti_entropy, response->partition)) {
         /* The other replicas lack the dots, or their logs do. */
         begin_transfer_if_needed(anti_entropy, response->partition);
     }
