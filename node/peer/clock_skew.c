@@ -311,6 +311,8 @@ void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_
     struct member_clock *clock = &skew->clocks[member];
     uint32_t drift_ms = skew->env->options.max_clock_drift_ms;
     uint64_t round_trip_ms = node_env_since_ms(skew->env, sent_ns);
+    bool is_contradicted =
+        nearest_offset_ms(skew, clock->offset_ms, wall_ms, round_trip_ms) != clock->offset_ms;
     bool jumped = false;
 
     ASSERT(member_table_is_peer(skew->members, member));
@@ -320,8 +322,9 @@ void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_
         jumped = !clock->known || llabs(offset_ms - clock->offset_ms) > drift_ms;
         clock->offset_ms = offset_ms;
         clock->known = true;
-    } else if (clock->known) {
-        clock->offset_ms = nearest_offset_ms(skew, clock->offset_ms, wall_ms, round_trip_ms);
+    } else if (clock->known && is_contradicted) {
+        int64_t guess_ms = skew->trusted_ms - monotonic_ms(skew);
+        clock->offset_ms = nearest_offset_ms(skew, guess_ms, wall_ms, round_trip_ms);
     }
     if (skew->env->now.ns >= skew->compare_at_ns || jumped) {
         compare_clocks(skew, clock->known);

@@ -1,10 +1,12 @@
 /* node/peer/clock_skew.h - detects wrong wall clocks and chooses the time that TTLs use.
  *
  * Every PONG carries the sender's wall time, which was read between the PING and the PONG
- * (Cristian, "Probabilistic clock synchronization", 1989). A slow answer only corrects an estimate
- * that it contradicts. Each clock is compared with the median of all known clocks, so every node
- * blames the same clock. With only two clocks the wrong one cannot be identified, and both are
- * reported.
+ * (Cristian, "Probabilistic clock synchronization", 1989). A slow answer only replaces an estimate
+ * that it contradicts. Of the offsets that it allows, the one nearest to the cluster's time is
+ * taken, so that a distant clock counts as right again once it has been corrected.
+ *
+ * Each clock is compared with the median of all known clocks, so every node blames the same clock.
+ * With only two clocks the wrong one cannot be identified, and both are reported.
  *
  * The handshake carries the time too, so a starting node has it before it can reach a quorum. Until
  * a majority of the clocks that it knows agree, the node takes over the median of a peer.
