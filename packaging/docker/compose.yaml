@@ -2,7 +2,7 @@
 name: ringfort
 
 x-node: &node
-  image: &image localhost/ringfort:2.3.0
+  image: &image localhost/ringfort:3.0.0-dev
   pull_policy: never
   depends_on:
     secrets: {condition: service_completed_successfully}
