@@ -52,7 +52,8 @@ TEST(a_node_of_another_major_version_may_not_join)
 
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd", refusal); /* Version 1.0. */
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd VERSION 20.0.0", refusal);
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 3.0.0 PLAN", refusal);
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 4.0.0 PLAN", refusal);
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 3.0.0", "$-1\r\n");
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 2.9.1", "$-1\r\n");
     fake_free(fake);
 }
