@@ -12,24 +12,29 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { RANDOM_SIZE = 24, LINE_SIZE = 2 * RANDOM_SIZE + 1 };
+enum { LINE_SIZE = CREATE_SECRET_SIZE + 1 };
+
+void create_secret_text(char out[CREATE_SECRET_SIZE + 1])
+{
+    uint8_t random[CREATE_SECRET_SIZE / 2];
+    ssize_t size = getrandom(random, sizeof(random), 0);
+
+    ASSERT(size == (ssize_t)sizeof(random));
+    for (size_t i = 0; i < sizeof(random); i++) {
+        snprintf(out + 2 * i, 3, "%02x", random[i]);
+    }
+}
 
 /* Return 0 or an errno value. */
 static int create(const char *path)
 {
-    uint8_t random[RANDOM_SIZE];
-    char line[LINE_SIZE + 1];
+    char line[LINE_SIZE];
     struct stat status;
 
     if (stat(path, &status) == 0 && S_ISREG(status.st_mode) && status.st_size > 0) {
         return 0;
     }
-    if (getrandom(random, sizeof(random), 0) != (ssize_t)sizeof(random)) {
-        return errno;
-    }
-    for (size_t i = 0; i < sizeof(random); i++) {
-        snprintf(line + 2 * i, 3, "%02x", random[i]);
-    }
+    create_secret_text(line);
     line[LINE_SIZE - 1] = '\n';
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0) {
@@ -41,6 +46,14 @@ static int create(const char *path)
     return error != 0 ? error : directory_sync_parent(path);
 }
 
+bool create_secret_file(const char *subcommand, const char *path)
+{
+    int error = create(path);
+
+    return error == 0 ||
+           flags_refuse(subcommand, "%s cannot be written: %s", path, strerror(error));
+}
+
 int create_secret_main(int count, char **arguments)
 {
     const struct syntax syntax = {"create-secret", .operands_min = 1, .operands_max = INT_MAX,
@@ -50,10 +63,7 @@ int create_secret_main(int count, char **arguments)
         return 2;
     }
     for (int i = 0; i < count; i++) {
-        int error = create(arguments[i]);
-        if (error != 0) {
-            flags_refuse(syntax.subcommand, "%s cannot be written: %s", arguments[i],
-                         strerror(error));
+        if (!create_secret_file(syntax.subcommand, arguments[i])) {
             return 1;
         }
     }

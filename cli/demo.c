@@ -1,9 +1,11 @@
 #include "cli/demo.h"
 
+#include "cli/create_secret.h"
 #include "cli/demo_config.h"
 #include "cli/demo_link.h"
 #include "cli/supervisor.h"
 #include "config/parse.h"
+#include "config/secret.h"
 #include "node/io/config_file.h"
 #include "node/io/memory_budget.h"
 #include "node/io/process.h"
@@ -33,8 +35,9 @@ enum {
 
 struct demo {
     struct demo_config config;
-    char directory_full[OPTIONS_TEXT_MAX * 4]; /* Absolute path of config.directory. */
-    char program[OPTIONS_TEXT_MAX * 4];        /* Absolute path of this executable. */
+    char directory_full[OPTIONS_TEXT_MAX * 4];  /* Absolute path of config.directory. */
+    char program[OPTIONS_TEXT_MAX * 4];         /* Absolute path of this executable. */
+    char secret_file[OPTIONS_TEXT_MAX * 4 + 8]; /* That of the demo itself, or "". */
     struct supervisor supervisor;
     char reason[160]; /* Why the last probe failed. */
 };
@@ -155,6 +158,9 @@ static bool write_configuration(const struct demo *demo, unsigned number)
     for (unsigned i = 0; i < demo->config.passed_count; i++) {
         fprintf(file, "%s = %s\n", demo->config.passed[i][0], demo->config.passed[i][1]);
     }
+    if (demo->secret_file[0] != '\0') {
+        fprintf(file, "secret-file = %s\n", demo->secret_file);
+    }
     if (demo->config.options->cache_bytes == OPTIONS_AUTO &&
         demo->config.options->memory_bytes == OPTIONS_AUTO) { /* The nodes share the memory. */
         fprintf(file, "cache-bytes = %llumb\n",
@@ -196,6 +202,22 @@ static unsigned count_in_previous(const struct demo *demo, const char *text)
     return count;
 }
 
+/* A demo with a password needs a secret. It keeps that at later starts, because its stores may have
+ * a password that the command line does not. */
+static bool prepare_secret(struct demo *demo)
+{
+    const struct options *options = demo->config.options;
+    char path[sizeof(demo->secret_file)];
+
+    snprintf(path, sizeof(path), "%s/secret", demo->directory_full);
+    if (!secret_is_missing(options, options->node_name) ||
+        (!options_has_password(options) && access(path, F_OK) != 0)) {
+        return true;
+    }
+    memcpy(demo->secret_file, path, sizeof(path));
+    return create_secret_file("demo", path);
+}
+
 static bool prepare(struct demo *demo)
 {
     umask(077);
@@ -226,7 +248,7 @@ static bool prepare(struct demo *demo)
                             "or name another directory with --dir",
                             demo->config.directory, nodes, nodes, regions);
     }
-    if (!stores_are_free(demo)) {
+    if (!stores_are_free(demo) || !prepare_secret(demo)) {
         return false;
     }
     for (unsigned number = 1; number <= demo->config.layout.nodes_count; number++) {
@@ -453,6 +475,9 @@ static void print_banner(const struct demo *demo, uint64_t took_ms)
                port + DEMO_PEER_PORT, has_regions ? 8 : 0,
                has_regions ? demo_region_name(demo_layout_region(layout, i)) : "", scheme,
                port + DEMO_HTTP_PORT);
+    }
+    if (demo->secret_file[0] != '\0') {
+        printf("\nA node that joins needs the password, and --secret-file %s\n", demo->secret_file);
     }
     (demo->config.has_regional_database ? print_regions_guide : print_guide)(demo, auth);
     printf("  %s%s status -p %u%s\n\nCtrl-C stops all nodes.\n",

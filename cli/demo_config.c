@@ -209,8 +209,7 @@ bool demo_config_parse(struct demo_config *config, int count, char **arguments)
     }
     struct buf error;
     buf_init(&error, 2048);
-    bool is_ok =
-        config_file_resolve_password(options, &error) == OK && options_check(options, &error) == OK;
+    bool is_ok = config_file_finish(options, &error) == OK;
     if (!is_ok) {
         fprintf(stderr, "ringfort demo: %.*s\n", (int)error.size, (const char *)error.data);
     }

@@ -1,8 +1,10 @@
 #include "cli/service.h"
 
+#include "cli/create_secret.h"
 #include "cli/supervisor.h"
 #include "config/instances.h"
 #include "config/parse.h"
+#include "config/secret.h"
 #include "node/io/departure.h"
 #include "node/io/log.h"
 #include "node/io/memory_budget.h"
@@ -16,11 +18,14 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#define SECRET_VARIABLE "RINGFORT_HOST_SECRET"
 
 enum {
     TICK_MS = 100,
@@ -50,7 +55,8 @@ struct service {
     struct systemd systemd;
     int reports_fd;
     char socket_variable[64]; /* NOTIFY_SOCKET=... for the members. */
-    const char **arguments;   /* The members' command line, which ends with `instance`. */
+    char secret_variable[sizeof(SECRET_VARIABLE) + CREATE_SECRET_SIZE + 1];
+    const char **arguments; /* The members' command line, which ends with `instance`. */
     char instance[32];
     uint64_t keep_alive_ms; /* When the next keep-alive is due. */
     bool has_served;        /* Some member has been ready. */
@@ -121,6 +127,11 @@ enum err service_become_member(struct options *options, const char *instance, st
     }
     if (options->memory_bytes == OPTIONS_AUTO) {
         options->memory_bytes = memory_budget_usable_bytes();
+    }
+    const char *secret = getenv(SECRET_VARIABLE);
+    if (secret != NULL && options->secret_size == 0) {
+        options->secret_size = MIN(strlen(secret), sizeof(options->secret));
+        memcpy(options->secret, secret, options->secret_size);
     }
     instances_derive(options, (unsigned)index);
     /* The process was executed as /proc/self/exe, perhaps by a thread without the signal. */
@@ -220,7 +231,8 @@ static void start_member(struct service *service, unsigned index, uint64_t now_m
         .program = "/proc/self/exe", /* This version, even after an upgrade of the package. */
         .arguments = service->arguments,
         .environment =
-            (const char *const[]){service->socket_variable, "WATCHDOG_PID",
+            (const char *const[]){service->socket_variable, service->secret_variable,
+                                  "WATCHDOG_PID",
                                   systemd_keep_alive_ms() > 0 ? NULL : "WATCHDOG_USEC", NULL},
         .orphan_signal = SIGKILL, /* A killed service ends at once, as a single node does. */
     };
@@ -412,6 +424,11 @@ int service_run(const struct options *options, const char *subcommand, int count
     service->arguments[1] = subcommand;
     memcpy(service->arguments + 2, arguments, (size_t)count * sizeof(char *));
     service->arguments[count + 2] = service->instance;
+    memcpy(service->secret_variable, SECRET_VARIABLE, sizeof(SECRET_VARIABLE));
+    if (options_has_password(options) && secret_is_missing(options, options->node_name)) {
+        service->secret_variable[strlen(SECRET_VARIABLE)] = '=';
+        create_secret_text(service->secret_variable + sizeof(SECRET_VARIABLE));
+    }
     log_init(&service->log, options);
     umask(077);
     signal(SIGHUP, SIG_IGN);

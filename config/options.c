@@ -3,6 +3,7 @@
 #include "config/address.h"
 #include "config/parse.h"
 #include "config/redis_settings.h"
+#include "config/secret.h"
 #include "config/tls_options.h"
 #include "ring/host.h"
 
@@ -924,6 +925,12 @@ static enum err check_members(const struct options *options, struct buf *error)
             "join must name another node, not this one's own client-listen %s; the first node "
             "of a cluster starts without join",
             options->client_listen);
+        return ERR_INVALID;
+    }
+    if ((joins || options->members_count > 1) && options_has_password(options) &&
+        secret_is_missing(options, options->node_name)) {
+        buf_printf(error,
+                   "the user default needs a password, but without secret-file " SECRET_ADVICE);
         return ERR_INVALID;
     }
     if (options->members_count == 0 || joins) {

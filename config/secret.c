@@ -2,9 +2,11 @@
 
 #include "base/hash.h"
 #include "config/options.h"
+#include "ring/host.h"
 #include "ring/membership/change_request.h"
 
 #include <stdio.h>
+#include <string.h>
 
 void secret_sign(const struct options *options, enum secret which, const char *label,
                  struct bytes text, uint8_t out[SECRET_MAC_SIZE])
@@ -70,6 +72,24 @@ bool secret_verify_join(const struct options *options, const struct change_reque
     for (enum secret which = SECRET_OWN; which != SECRET_UNKNOWN; which++) {
         secret_sign_join(options, which, join, expected);
         if (hash_equal((const uint8_t *)expected, proof.data, proof.size)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool secret_is_missing(const struct options *options, const char *name)
+{
+    return options->secret_file[0] == '\0' && options->allow_open != ALLOW_OPEN_YES &&
+           (options->secret_size == 0 || !host_is_same(name, options->node_name));
+}
+
+bool secret_is_missing_in(const struct options *options, const struct configuration *configuration)
+{
+    for (uint16_t i = 0; i < configuration->members_count; i++) {
+        const struct configured_member *member = &configuration->members[i];
+        if (member->status != MEMBER_GONE && strcmp(member->ring.name, options->node_name) != 0 &&
+            secret_is_missing(options, member->ring.name)) {
             return true;
         }
     }

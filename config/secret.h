@@ -5,13 +5,23 @@
  * is a prefix of another, so a MAC made for one purpose is useless for any other. A node signs with
  * the secret of `secret-file` and also accepts that of `accept-secret-file`, which lets an operator
  * rotate the secret. node/tls/psk.h derives its keys in the same way. Without `secret-file` the
- * secret is empty. Pure. */
+ * secret is empty.
+ *
+ * Any process that reaches the peer port of a node without a secret can act as a member, and so
+ * needs no password. A node whose user "default" needs one therefore has no members for which
+ * secret_is_missing holds. Pure. */
 #pragma once
 
 #include "base/bytes.h"
 
 struct options;
 struct change_request;
+struct configuration;
+
+/* The end of each message that refuses a password together with unauthenticated members. */
+#define SECRET_ADVICE                                                                              \
+    "any process could act as a member and read all data. Stop all nodes, and give them the same " \
+    "secret-file (see `ringfort create-secret`), or set allow-open yes to accept the risk"
 
 enum { SECRET_MAC_SIZE = 32, SECRET_JOIN_PROOF_SIZE = 2 * SECRET_MAC_SIZE };
 
@@ -36,3 +46,8 @@ void secret_sign_join(const struct options *options, enum secret which,
  * secret also accepts an empty proof. */
 bool secret_verify_join(const struct options *options, const struct change_request *join,
                         struct bytes proof);
+/* Return whether this node cannot authenticate the member `name`, and allow-open does not accept
+ * that. A secret that is not from secret-file is known only to the members of this host. */
+bool secret_is_missing(const struct options *options, const char *name);
+/* Return whether secret_is_missing holds for another member in `configuration`. */
+bool secret_is_missing_in(const struct options *options, const struct configuration *configuration);

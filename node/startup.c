@@ -1,6 +1,7 @@
 #include "node/startup.h"
 
 #include "config/parse.h"
+#include "config/secret.h"
 #include "keyspace/maintenance.h"
 #include "keyspace/recovery.h"
 #include "node/wiring.h"
@@ -337,8 +338,31 @@ static bool is_former_directory(const struct node *node)
            memcmp(node->identity.node_id, self->id, NODE_ID_SIZE) != 0;
 }
 
+void startup_check_secret(struct node *node)
+{
+    struct node_env *env = &node->env;
+
+    if (!clients_need_password(node->clients) ||
+        !secret_is_missing_in(&env->options, &node->topology.latest)) {
+        return;
+    }
+    if (env->state >= NODE_SERVING) {
+        node_env_log(env, LOG_ERROR,
+                     "another member has given the user default a password, so this node will not "
+                     "start again: without secret-file " SECRET_ADVICE);
+        return;
+    }
+    env->has_refused_start = true;
+    node_env_fatal(env, "this node has other members and the user default needs a password, but "
+                        "without secret-file " SECRET_ADVICE);
+}
+
 static void identify(struct node *node)
 {
+    startup_check_secret(node);
+    if (node->env.state == NODE_STOPPED) {
+        return;
+    }
     if (node->env.options.weight == 0 && member_table_stores(&node->members, node->members.self)) {
         node_env_fatal(&node->env,
                        "weight is 0, but this node is not a router of any cluster: a router needs "

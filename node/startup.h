@@ -26,6 +26,10 @@ void startup_begin(struct node *node, const struct event_start *event);
 bool startup_is_loading(const struct node *node);
 /* Load one page of records, and request the next page or finish loading. */
 void startup_on_scan(struct node *node, const struct event_disk_scan *page);
+/* Stop a starting node that has a password and members which it cannot authenticate
+ * (config/secret.h). One that serves only logs that, or one command could stop the whole cluster.
+ * Call this function when a peer has sent new users. */
+void startup_check_secret(struct node *node);
 /* Once the node serves, report a corrupt file that the start has met. Call this periodically. */
 void startup_report_corrupt_file(struct node *node);
 /* Handle EVENT_DURABLE: begin the bootstrap once the node's identity is durable. */

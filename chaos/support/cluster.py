@@ -10,7 +10,7 @@ import tempfile
 from chaos.support.checks import Failed, Finished, check, check_equal
 from chaos.support.node import Node, remove_data
 from chaos.support.ports import reserve_ports
-from chaos.support.processes import read_text, spawn, stop, tail
+from chaos.support.processes import read_text, run, spawn, stop, tail
 from chaos.support.resp import Connection
 from chaos.support.waiting import START_S, wait_until
 
@@ -75,9 +75,10 @@ class Cluster:
     """A `ringfort demo` in a temporary directory; a context manager that always cleans up.
 
     With sanitizers on a busy machine, a node can stall for longer than the default request timeout. A test
-    that expects large or numerous requests to succeed, and is not about timeouts, sets `long_timeout`."""
+    that expects large or numerous requests to succeed, and is not about timeouts, sets `long_timeout`.
+    One that gives the user `default` a password at run time sets `has_secret`."""
 
-    def __init__(self, binary, nodes=3, options=None, long_timeout=False):
+    def __init__(self, binary, nodes=3, options=None, long_timeout=False, has_secret=False):
         self.binary = binary
         self.nodes_count = nodes
         self.options = options or {}
@@ -85,6 +86,9 @@ class Cluster:
             self.options = {"request-timeout-ms": LONG_TIMEOUT_MS, **self.options}
         self.root = tempfile.mkdtemp(prefix="ringfort-e2e-")
         os.environ["XDG_STATE_HOME"] = self.root  # Consumers save their positions there.
+        if has_secret:
+            self.options = {"secret-file": os.path.join(self.root, "secret"), **self.options}
+            run([binary, "create-secret", self.options["secret-file"]])
         self.directory = os.path.join(self.root, "demo")
         self.output = os.path.join(self.root, "demo.log")
         self.base = reserve_ports()

@@ -1,6 +1,7 @@
 #include "node/cluster/rejoin.h"
 
 #include "config/address.h"
+#include "config/secret.h"
 #include "gossip/datagram.h"
 
 #include <string.h>
@@ -29,7 +30,10 @@ static bool is_first_start(const struct rejoin *rejoin)
 void rejoin_listen(struct rejoin *rejoin)
 {
     ASSERT(rejoin->env->state == NODE_IDENTIFYING);
-    if (is_first_start(rejoin) && rejoin->env->options.peer_listen[0] != '\0') {
+    const struct options *options = &rejoin->env->options;
+
+    if (is_first_start(rejoin) && options->peer_listen[0] != '\0' &&
+        !(options_has_password(options) && secret_is_missing(options, options->node_name))) {
         link_listen(rejoin->links, true /* optional */);
     }
 }

@@ -56,6 +56,7 @@ struct node_env {
     struct options options; /* CONFIG SET and the cluster configuration change these. */
     uint64_t value_max;     /* max-value-bytes at startup, which all members share. */
     enum node_state state;
+    bool has_refused_start; /* The node has stopped, and the same start would fail again. */
     struct now now;
     uint64_t (*clock_ns)(void);   /* See node_set_clock. */
     struct step_profile *profile; /* See node_set_profile. */

@@ -527,7 +527,7 @@ enum err config_file_read_password(const char *key, const char *path, char out[O
     return OK;
 }
 
-enum err config_file_resolve_password(struct options *options, struct buf *error)
+static enum err resolve_password(struct options *options, struct buf *error)
 {
     if (options->requirepass_file[0] == '\0') {
         return OK;
@@ -588,7 +588,7 @@ enum err config_file_finish(struct options *options, struct buf *error)
     if (options->node_name[0] == '\0') {
         set_name_from_host(options);
     }
-    enum err password = config_file_resolve_password(options, error);
+    enum err password = resolve_password(options, error);
     if (password != OK) {
         return password;
     }

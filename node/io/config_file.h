@@ -30,9 +30,6 @@ void config_file_unset_variables(void);
 /* Default node-name to the host name, read the files with passwords, secrets and users, and run
  * options_check(). Return OK, ERR_INVALID or ERR_IO. */
 MUST_CHECK enum err config_file_finish(struct options *options, struct buf *error);
-/* Read requirepass-file, if it is set, into `requirepass`; config_file_finish() includes this step.
- * Return OK, ERR_INVALID or ERR_IO. */
-MUST_CHECK enum err config_file_resolve_password(struct options *options, struct buf *error);
 /* Read a one-line password from `path`; `key` names the option in errors. Return OK; ERR_IO if the
  * file cannot be read; or ERR_INVALID if it is empty, too long, accessible to other users or
  * writable by its group. */

@@ -161,6 +161,11 @@ static struct bytes definition_of(const struct acl *acl, struct bytes catalog, s
     return is_configured ? configured.definition : (struct bytes){NULL, 0};
 }
 
+bool acl_catalog_is_open(const struct acl *acl, struct bytes catalog)
+{
+    return is_open(definition_of(acl, catalog, DEFAULT_NAME));
+}
+
 bool acl_catalog_overrides(const struct acl *acl, struct bytes name)
 {
     struct entry configured;

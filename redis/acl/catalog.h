@@ -41,6 +41,8 @@ bool acl_catalog_has_entries(struct bytes catalog);
 struct bytes acl_catalog_installed(const struct acl *acl);
 /* Return true if the installed catalog has an entry for `name`. */
 bool acl_catalog_has(const struct acl *acl, struct bytes name);
+/* Return true if "default" is on and needs no password under `catalog`. */
+bool acl_catalog_is_open(const struct acl *acl, struct bytes catalog);
 /* Return true if the configuration defines `name` and the installed catalog replaces it. */
 bool acl_catalog_overrides(const struct acl *acl, struct bytes name);
 

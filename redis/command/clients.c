@@ -437,6 +437,11 @@ bool clients_on_users(struct clients *clients, struct now now, struct bytes cata
     return is_valid;
 }
 
+bool clients_need_password(const struct clients *clients)
+{
+    return !acl_is_open(clients->acl);
+}
+
 /* ---- Pub/sub ---- */
 
 void clients_on_published(struct clients *clients, struct now now,

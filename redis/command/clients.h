@@ -83,6 +83,8 @@ bool clients_respond(struct clients *clients, struct now now, enum server_topic 
 /* Apply a newer catalog of users and settings. Return false, and change nothing, if it is
  * malformed. */
 MUST_CHECK bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog);
+/* Return whether the user "default" needs a password, or is off. */
+bool clients_need_password(const struct clients *clients);
 
 /* ---- Pub/sub ---- */
 

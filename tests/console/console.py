@@ -625,7 +625,12 @@ def body():
         ],
     )
     test(
-        Cluster(binary, 3, {"partitions": 16, "db.1.consistency": "quorum", "scrub-bytes-per-second": "64mb"}),
+        Cluster(
+            binary,
+            3,
+            {"partitions": 16, "db.1.consistency": "quorum", "scrub-bytes-per-second": "64mb"},
+            has_secret=True,
+        ),
         [
             keys_are_listed_in_pages_by_pattern_type_and_database,
             the_largest_keys_appear_after_a_scrub,
@@ -634,7 +639,7 @@ def body():
         ],
     )
     test(
-        Cluster(binary, 3, {"partitions": 16}),
+        Cluster(binary, 3, {"partitions": 16}, has_secret=True),
         [
             the_recovery_view_is_empty_at_first,
             the_recovery_view_shows_backups_consumers_and_flushes,

@@ -3,6 +3,7 @@
 #include "config/address.h"
 #include "config/common_options.h"
 #include "config/secret.h"
+#include "redis/acl/acl.h"
 #include "redis/command/admin/config.h"
 #include "redis/command/admin/users.h"
 #include "redis/info/audit.h"
@@ -218,12 +219,11 @@ static const char *directory_problem(const struct cluster_view *view, struct byt
 }
 
 /* Return why a node of `version` may not join, or NULL. The members would refuse its connections.
- */
+ * Versions 2 and 3 have the same peer protocol. */
 static const char *version_problem(struct bytes version)
 {
-    size_t major_size = strcspn(RINGFORT_VERSION, ".") + 1;
-
-    return version.size >= major_size && memcmp(version.data, RINGFORT_VERSION, major_size) == 0
+    return version.size >= 2 && (version.data[0] == '2' || version.data[0] == '3') &&
+                   version.data[1] == '.'
                ? NULL
                : "the cluster runs version " RINGFORT_VERSION ", and the joining node has another "
                  "major version: install the cluster's version on it";
@@ -392,6 +392,12 @@ enum run run_rf_join(struct invocation *in)
         version = BYTES_LITERAL("1.0"); /* It is the only version that does not name itself. */
     }
     if (version.data != NULL && reply_if_error(in, &request, version_problem(version))) {
+        return RUN_REPLIED;
+    }
+    if (!acl_is_open(in->clients->acl) &&
+        secret_is_missing(in->clients->options, request.member.ring.name)) {
+        reply_error(&in->reply, "ERR the user default needs a password, so no node is admitted: "
+                                "without secret-file " SECRET_ADVICE);
         return RUN_REPLIED;
     }
     if (!plan_only && !secret_verify_join(in->clients->options, &request, proof)) {

@@ -3,6 +3,7 @@
 #include "base/glob.h"
 #include "base/hash.h"
 #include "config/cluster_settings.h"
+#include "config/secret.h"
 #include "redis/acl/catalog.h"
 #include "redis/acl/selector.h"
 #include "redis/command/admin/sync.h"
@@ -280,6 +281,18 @@ bool users_check_cluster(struct invocation *in)
     return !view->cannot_change_users;
 }
 
+bool users_check_secret(struct invocation *in)
+{
+    bool is_missing = acl_is_open(in->clients->acl) &&
+                      secret_is_missing_in(in->clients->options, clients_view(in->clients)->agreed);
+
+    if (is_missing) {
+        reply_error(&in->reply, "ERR the user default cannot have a password or be off: without "
+                                "secret-file " SECRET_ADVICE);
+    }
+    return !is_missing;
+}
+
 /* Return `rule`, but #hash for >password and !hash for <password. */
 static struct bytes without_password(struct arena *arena, struct bytes rule)
 {
@@ -329,13 +342,15 @@ enum run run_acl_change(struct invocation *in)
     }
     /* A trial on this node's copy keeps a misplaced password out of the audit log. */
     buf_init(&trial, SIZE_MAX);
-    struct bytes error =
-        change_catalog(&host, acl_catalog_installed(host.acl), in->argv, in->argc, &trial).error;
-    if (error.size > 0) {
-        reply_invalid(&in->reply, error);
+    struct change change =
+        change_catalog(&host, acl_catalog_installed(host.acl), in->argv, in->argc, &trial);
+    if (change.error.size > 0) {
+        reply_invalid(&in->reply, change.error);
     }
+    bool is_valid = change.error.size == 0 &&
+                    (acl_catalog_is_open(host.acl, change.catalog) || users_check_secret(in));
     buf_release(&trial);
-    if (error.size > 0) {
+    if (!is_valid) {
         return RUN_REPLIED;
     }
     struct bytes *argv = arena_copy(&in->clients->arena, in->argv, in->argc * sizeof(*argv));

@@ -33,6 +33,9 @@ struct settings_change {
 
 /* Return true if the catalog can be changed now. Otherwise reply with -TRYAGAIN. */
 bool users_check_cluster(struct invocation *in);
+/* Return true if "default" may come to need a password (config/secret.h). Otherwise reply with an
+ * error. */
+bool users_check_secret(struct invocation *in);
 /* Carry out the part of CONFIG SET or RF.CONFIG RESET that concerns the cluster, and reply like ACL
  * SETUSER. `change` is borrowed for this call. */
 enum run users_change_settings(struct invocation *in, const struct settings_change *change);

@@ -804,7 +804,7 @@ def body():
     for number, values in DATABASES.items():
         for key, value in zip(("r", "w", "consistency", "sloppy-quorum"), values):
             options[f"db.{number}.{key}"] = value
-    with Cluster(given.ringfort, options=options) as cluster:
+    with Cluster(given.ringfort, options=options, has_secret=True) as cluster:
         process, port = start_redis(os.path.join(cluster.root, "redis"), "--enable-debug-command", "yes")
         try:
             run_cases(

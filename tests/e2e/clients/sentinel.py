@@ -110,7 +110,7 @@ def npm_clients_fail_over(cluster, directory):
 
 def body():
     given = arguments("directory")
-    with Cluster(given.ringfort) as cluster:
+    with Cluster(given.ringfort, has_secret=True) as cluster:
         with cluster[0].connect() as connection:
             wait_until(lambda: connection.call("CONFIG", "SET", "requirepass", PASSWORD) == "OK", "CONFIG SET")
         for node in cluster:  # The demo cannot give each node a port of its own.

@@ -38,6 +38,8 @@ class Host(Node):
             "512mb",
             "--requirepass",
             "secret",
+            "--secret-file",
+            f"{root}/secret",
             "--client-listen",
             f"127.0.0.1:{self.port}",
             "--cluster-listen",
@@ -244,6 +246,7 @@ def a_service_that_is_not_admitted_gives_up(a, _, __, d):
 def body():
     os.environ["REDISCLI_AUTH"] = "secret"
     with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root:
+        run([arguments().ringfort, "create-secret", f"{root}/secret"])
         hosts = [Host(root, name) for name in "abcd"]
         for host in hosts[:3]:
             host.options += ["--initial-members", ",".join(f"{it.name}@127.0.0.1:{it.port + 1000}" for it in hosts[:3])]

@@ -152,6 +152,8 @@ def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
             "off",
             "--peer-listen",
             f"127.0.0.1:{cluster[2].peer_port}",
+            "--secret-file",
+            cluster.options["secret-file"],
         ],
         90,
     )
@@ -160,7 +162,7 @@ def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
 
 
 def run_all():
-    with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-max-bytes": 0}) as cluster:
+    with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-max-bytes": 0}, has_secret=True) as cluster:
         cluster.wait_all_live()
         return run_steps(
             [

@@ -39,6 +39,7 @@ class Nodes:
             "PEER_LISTEN": f"127.0.0.1:{self.base + 1000 + index}",
             "JOIN": f"127.0.0.1:{self.base + 1},127.0.0.1:{self.base}",
             "REQUIREPASS_FILE": self.password,
+            "SECRET_FILE": self.password,
             "INITIAL_MEMBERS": ",".join(
                 f"n{each}@127.0.0.1:{self.base + 1000 + each}" for each in range(self.initial_count)
             ),
@@ -263,13 +264,12 @@ def a_cluster_works_over_ipv6(first):
         print("skipped: this machine has no IPv6")
         return
     with contextlib.closing(Nodes(first.binary, first.directory / "ipv6")) as nodes:
-        secret, peers = nodes.directory / "secret", [f"[::1]:{nodes.base + 1000 + index}" for index in range(4)]
-        run([nodes.binary, "create-secret", nodes.password, secret])
+        peers = [f"[::1]:{nodes.base + 1000 + index}" for index in range(4)]
+        run([nodes.binary, "create-secret", nodes.password])
         for count in (3, 4):
             for index in range(count) if count == 3 else [3]:
                 nodes.start(
                     index,
-                    SECRET_FILE=secret,
                     JOIN=f"[::1]:{nodes.base}",
                     ADVERTISE_PEER=peers[index],
                     CLIENT_LISTEN=f"[::]:{nodes.base + index}",

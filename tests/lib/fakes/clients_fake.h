@@ -822,6 +822,7 @@ static inline struct fake *fake_new(uint64_t seed)
     struct fake *fake = mem_alloc_zero(1, sizeof(*fake));
     options_init(&fake->options);
     fake->options.requests_max = 4096;
+    fake->options.allow_open = ALLOW_OPEN_YES; /* The fake members have no secret. */
     prng_init(&fake->prng, seed);
     arena_init(&fake->kept, 4096);
     buf_init(&fake->other_nodes, 1 << 20);
