@@ -52,6 +52,7 @@ struct coordinator {
     uint32_t suspect_waits_count;           /* The requests in state REQUEST_AWAITING_SUSPECTS. */
     struct counter_compaction *compactions; /* Those that some replica may still lack. Owned. */
     uint32_t compactions_count;
+    uint64_t siblings_quiet_until_ns; /* No refusal for too many siblings is logged before then. */
 };
 
 /* Initialize the coordinator. The arguments must outlive it. */

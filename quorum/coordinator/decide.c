@@ -3,6 +3,7 @@
 #include "quorum/coordinator/decide.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/query.h"
@@ -13,6 +14,8 @@
 #include "quorum/vnode/locks.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
+
+enum { SIBLINGS_LOG_S = 60 };
 
 /* -- Checks before a decision and before a single-phase write.
  *
@@ -50,6 +53,22 @@ static bool may_decide(struct coordinator *coordinator, struct request *request,
     return !round_replace_untrusted(round, merged) && !round_ask_unreported(round, merged);
 }
 
+/* The log names the slot, because the name of a key can be private. */
+static void refuse_siblings(struct coordinator *coordinator, struct request *request)
+{
+    struct env *env = coordinator->env;
+
+    env->stats.outcome_too_many_siblings++;
+    if (env->now.ns >= coordinator->siblings_quiet_until_ns) {
+        coordinator->siblings_quiet_until_ns = env->now.ns + SIBLINGS_LOG_S * NS_PER_SECOND;
+        env_log(env, LOG_WARNING,
+                "a key in slot %u of database %u has too many siblings, so a write was refused; "
+                "a client must merge them. This is logged at most every %d s",
+                key_slot(request->op.key), key_database(request->op.key), SIBLINGS_LOG_S);
+    }
+    request_finish(coordinator, request, OUTCOME_TOO_MANY_SIBLINGS);
+}
+
 /* Run before a single-phase write. Handles possibly lost siblings and the limit
  * on siblings. */
 static bool may_write_single_phase(struct coordinator *coordinator, struct request *request,
@@ -62,7 +81,7 @@ static bool may_write_single_phase(struct coordinator *coordinator, struct reque
         return false;
     }
     if (causal_exceeds_sibling_limit(coordinator, request, local->object)) {
-        request_finish(coordinator, request, OUTCOME_TOO_MANY_SIBLINGS);
+        refuse_siblings(coordinator, request);
         return false;
     }
     return true;
@@ -77,6 +96,24 @@ static bool has_separate_payload(struct coordinator *coordinator, const struct r
         store_stored_object(coordinator->store, request->op.key, found->local.object);
 
     return object_separate(&stored) != NULL;
+}
+
+/* Count the siblings that a client's read has met. A read that omits large values is repeated. */
+static void count_siblings(struct quorum_stats *stats, const struct request *request,
+                           const struct object *object)
+{
+    if (request->op.is_local || request->result.omitted_size > 0 ||
+        key_is_internal(request->op.key)) {
+        return;
+    }
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        count += version->kind == VERSION_VALUE && !version_is_gone(version, request->wall_ms);
+    }
+    stats->sibling_reads++;
+    stats->siblings_read += count;
+    stats->siblings_read_max = MAX(stats->siblings_read_max, count);
 }
 
 /* A read may return a value only once W replicas hold it. Otherwise a later read could miss it. */
@@ -100,6 +137,9 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
         return;
     }
     get_fill_result(coordinator, request, &found->merged);
+    if (request->result.has_siblings) {
+        count_siblings(&coordinator->env->stats, request, &found->merged.object);
+    }
     if (agreed) {
         coordinator->env->stats.reads_without_repair++;
         request->result.held = enough;

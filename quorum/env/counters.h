@@ -60,6 +60,14 @@
         "Operations that met a corrupt record.") \
     STORED(outcome_disk_full, COUNTER, RINGFORT, "cause=disk_full", \
         "Writes refused for lack of disk space.") \
+    STORED(outcome_too_many_siblings, COUNTER, RINGFORT, "cause=too_many_siblings", \
+        "Causal writes refused because the key has too many siblings, or too large ones.") \
+    STORED(sibling_reads, COUNTER, RINGFORT, "ringfort_sibling_reads_total", \
+        "Reads coordinated here that met a key with several siblings.") \
+    STORED(siblings_read, COUNTER, RINGFORT, "ringfort_siblings_read_total", \
+        "The siblings that those reads met, added up.") \
+    STORED(siblings_read_max, GAUGE, RINGFORT, "ringfort_siblings_read_max", \
+        "The most siblings that one of those reads met.") \
     STORED(trace_spans_dropped, COUNTER, RINGFORT, "ringfort_trace_spans_dropped_total", \
         "Spans that were not recorded, because a trace or all traces together had too many.") \
     STORED(suspect_replica_waits, COUNTER, RINGFORT, NULL, \

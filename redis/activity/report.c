@@ -56,6 +56,9 @@ static void put_figures(struct clients *clients, struct buf *out)
         [REPORT_HINTS_PENDING] = figures->quorum.hints_pending,
         [REPORT_READ_REPAIRS] = figures->quorum.read_repair_started,
         [REPORT_SYNC_US] = activity_sync_us(clients),
+        [REPORT_SIBLING_READS] = figures->quorum.sibling_reads,
+        [REPORT_SIBLINGS_MAX] = figures->quorum.siblings_read_max,
+        [REPORT_SIBLING_REFUSALS] = figures->quorum.outcome_too_many_siblings,
     };
 
     if (clients->io.count_snapshots != NULL) {

@@ -32,6 +32,9 @@ enum report_figure {
     REPORT_HINTS_PENDING, /* A node before 2.2 reports 0 for this figure and the next. */
     REPORT_READ_REPAIRS,  /* Since the node has started. */
     REPORT_SYNC_US,       /* See activity_sync_us. A node before 2.3 reports 0. */
+    REPORT_SIBLING_READS, /* Since the start. A node before 3.0 reports 0 for these three. */
+    REPORT_SIBLINGS_MAX,
+    REPORT_SIBLING_REFUSALS,
     REPORT_FIGURES,
 };
 

@@ -54,6 +54,9 @@ static void put_node(const struct summary *summary, unsigned member, const struc
         [REPORT_HINTS_PENDING] = "hints_pending",
         [REPORT_READ_REPAIRS] = "read_repairs",
         [REPORT_SYNC_US] = "sync_us",
+        [REPORT_SIBLING_READS] = "sibling_reads",
+        [REPORT_SIBLINGS_MAX] = "siblings_read_max",
+        [REPORT_SIBLING_REFUSALS] = "sibling_refusals",
     };
     const struct timeline_counts *last = &report->samples[summary->request->intervals_count - 1];
     uint64_t requests =

@@ -119,8 +119,8 @@ function hostReport(reports) {
     return [name, values.length > 0 ? combine(values) : undefined];
   };
   const sums = ["keys", "disk_used_bytes", "cpu_percent", "memory_bytes", "requests", "connections", "hints_pending", "read_repairs",
-                "errors", "client_errors"];
-  const maxima = ["disk_free_bytes", "p99_us", "sync_us"];
+                "sibling_reads", "sibling_refusals", "errors", "client_errors"];
+  const maxima = ["disk_free_bytes", "p99_us", "sync_us", "siblings_read_max"];
   return Object.fromEntries([...sums.map((name) => of(name, sum)), ...maxima.map((name) => of(name, (values) => Math.max(...values)))]);
 }
 
@@ -145,6 +145,13 @@ function drawRacks(members, isWell) {
   fill(byId("racks"), members.length > VISIBLE_ROWS ? [...new Set(members.map((member) => member.rack))].sort().map(rack) : []);
 }
 
+function siblingNotes(report) {
+  return [
+    ...(report?.siblings_read_max > 0 ? [` up to ${report.siblings_read_max}`] : []),
+    ...(report?.sibling_refusals > 0 ? [` ${format.compact(report.sibling_refusals)} refused`] : []),
+  ].join();
+}
+
 function drawNodes(status, activity) {
   const reports = reportsByName(activity);
   const allKeys = sum(activity.nodes.map((node) => node.keys));
@@ -166,6 +173,7 @@ function drawNodes(status, activity) {
       number(format.integer(connections)),
       number(format.integer(report?.hints_pending)),
       number(format.integer(report?.read_repairs)),
+      number(format.compact(report?.sibling_reads), element("small", siblingNotes(report))),
       number(format.latency(report?.sync_us || null)),
       number(format.compact(report?.errors), element("small", report?.client_errors > 0 ? ` ${format.compact(report.client_errors)} other` : "")));
   };

@@ -108,6 +108,30 @@ def a_key_has_replicas_and_siblings(cluster):
     check("values" not in key and key["values_error"].startswith("NOPERM"), "the siblings without permission for GET")
 
 
+def siblings_are_counted_everywhere(cluster):
+    """n3 coordinates the requests that it gets, because every node is a replica of every key."""
+    node = cluster[2]
+    call(node, ("RF.SET", "crowd", 0), ("RF.GET", "crowd"), ("RF.SET", "crowd", 1), ("GET", "crowd"))
+    replies = call(node, *(("RF.SET", "crowd", number) for number in range(2, 33)))
+    check_equal([reply == "OK" for reply in replies], [True] * 30 + [False], "the writes up to siblings-max")
+    call(node, ("RF.GET", "crowd"))
+    info = call(node, ("INFO", "ringfort"))[0].decode().split()
+    metrics = request(node, "/metrics").data.decode().splitlines()
+    for field, metric, value in (
+        ("sibling_reads", "ringfort_sibling_reads_total", 2),
+        ("siblings_read", "ringfort_siblings_read_total", 34),
+        ("siblings_read_max", "ringfort_siblings_read_max", 32),
+        ("outcome_too_many_siblings", 'ringfort_operation_failures_total{cause="too_many_siblings"}', 1),
+    ):
+        check(f"{field}:{value}" in info and f"{metric} {value}" in metrics, f"{field} is {value} in {info}")
+
+    def figures():
+        reports = [one for one in get(cluster[0], "activity")["nodes"] if one["name"] == "n3"]
+        return [[one[name] for name in ("sibling_reads", "siblings_read_max", "sibling_refusals")] for one in reports]
+
+    wait_until(lambda: figures() == [[2, 32, 1]], lambda: f"the console has the figures of n3: {figures()}")
+
+
 def browsing_only_reads_and_obeys_the_acl(cluster):
     node, user = cluster[0], "browser:secret"
     rules = "on >secret ~public* +@read -@hash +select|2".split()
@@ -253,6 +277,7 @@ def body():
                 the_page_is_self_contained_and_has_a_policy,
                 data_needs_a_login_and_permission,
                 a_key_has_replicas_and_siblings,
+                siblings_are_counted_everywhere,
                 browsing_only_reads_and_obeys_the_acl,
                 only_the_time_of_a_transaction_is_approximate,
                 a_command_is_traced_with_the_permissions_of_the_user,
