@@ -202,17 +202,20 @@ class CopyAudit:
         )
         return output
 
+    def siblings(self, link):
+        """Return the values of each key that has several, newest first."""
+        with contextlib.closing(link):
+            served(link, "SELECT", self.source.database)
+            keys = served(link, "KEYS", "*:causal:*")
+            replies = call_all(link, [("RF.GET", key) for key in keys])
+        values = ([fields(one)["value"] for one in fields(reply)["siblings"]] for reply in replies)
+        return {key: found for key, found in zip(keys, values) if len(found) > 1}
+
     def keys_with_siblings(self):
-        with contextlib.closing(self.source.link(60)) as link:
-            return [
-                key
-                for key in served(link, "KEYS", "*:causal:*")
-                if len(fields(served(link, "RF.GET", key))["siblings"]) > 1
-            ]
+        return list(self.siblings(self.source.link(60)))
 
     def is_expected(self, tool, status):
-        """The load can end with siblings, which an export and a follower leave out. They must then name those keys."""
-        # Excuse: An export and a follower may omit the keys with siblings, if they name them.
+        """The load can end with siblings, which Redis cannot hold. Its follower must then name those keys."""
         return (
             status == 0
             or status == 3
@@ -235,9 +238,9 @@ class CopyAudit:
         }
 
     def export(self, when):
-        """Export a snapshot of the backup, and return the path. Siblings make the exit status 3."""
+        """Export a snapshot of the backup, and return the path."""
         path = self.copies.path("restored.rdb")
-        self.require("export", "--from", self.copies.location, "--at", when, path, statuses=(0, 3))
+        self.require("export", "--from", self.copies.location, "--at", when, path)
         return path
 
     def run(self):
@@ -250,7 +253,7 @@ class CopyAudit:
         )
         running = self.finding("the backup and the followers outlived every fault of the cluster")
         running.looked = len(copies.tools())
-        if not self.is_expected(copies.backup, copies.finish(copies.backup)):
+        if copies.finish(copies.backup) != 0:
             running.object(f"the backup fails after SIGINT:\n{tail(copies.backup.log, 6)}")
         for message in copies.exits:
             running.object(message)
@@ -287,7 +290,10 @@ class CopyAudit:
         source = self.read(self.source.link(60))
         for (follower, port), status in zip(copies.followers.items(), statuses):
             check_equal_contents(follower.name, self.read(local_link(port)), source, cut_over)
-            if not self.is_expected(follower, status):
+            is_redis = port != copies.target[0].port
+            if not is_redis and self.siblings(local_link(port)) != self.siblings(self.source.link(60)):
+                cut_over.object(f"{follower.name} has left other siblings than the source has")
+            if not (self.is_expected(follower, status) if is_redis else status == 0):
                 cut_over.object(f"{follower.name} has the exit status {status}:\n{tail(follower.log, 6)}")
         self.last = source
 

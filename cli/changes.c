@@ -19,7 +19,7 @@ enum { EXIT_USAGE = 2, EXIT_INCOMPLETE = 3 };
 
 struct changes {
     struct target target;
-    bool starts_now, stops_when_idle, lists, deletes;
+    bool starts_now, stops_when_idle, wants_siblings, lists, deletes;
     const char *name;
     char temporary_name[32]; /* Empty if the consumer has a name of its own. */
     struct consumer *consumer;
@@ -215,6 +215,7 @@ static bool parse_arguments(struct changes *changes, int count, char **arguments
 {
     const struct flag flags[] = {{"--now", .is_set = &changes->starts_now},
                                  {"--once", .is_set = &changes->stops_when_idle},
+                                 {"--siblings", .is_set = &changes->wants_siblings},
                                  {"--list", .is_set = &changes->lists},
                                  {"--delete", .is_set = &changes->deletes},
                                  {0}};
@@ -224,10 +225,13 @@ static bool parse_arguments(struct changes *changes, int count, char **arguments
     if (!target_parse(&changes->target, &syntax, &count, arguments)) {
         return false;
     }
-    if (changes->lists + changes->deletes + (changes->starts_now || changes->stops_when_idle) > 1 ||
+    if (changes->lists + changes->deletes +
+                (changes->starts_now || changes->stops_when_idle || changes->wants_siblings) >
+            1 ||
         (changes->lists && count > 0) || (changes->deletes && count == 0)) {
-        return flags_refuse("changes", "give --list, --delete NAME, or [--now] [--once] [NAME]; "
-                                       "see ringfort help changes");
+        return flags_refuse("changes",
+                            "give --list, --delete NAME, or [--now] [--once] [--siblings] "
+                            "[NAME]; see ringfort help changes");
     }
     if (count == 0 && getrandom(&random, sizeof(random), 0) < 0) {
         return flags_refuse("changes", "the system provides no random numbers");
@@ -257,6 +261,7 @@ int changes_main(int count, char **arguments)
                                                 .port = changes.target.port,
                                                 .client = &changes.target.options,
                                                 .saves_position = changes.temporary_name[0] == '\0',
+                                                .wants_siblings = changes.wants_siblings,
                                                 .value_size_max = VALUE_SIZE_MAX,
                                                 .progress = &changes.progress,
                                                 .is_interrupted = &is_interrupted});

@@ -511,7 +511,7 @@ static bool restore_some(struct undo *undo, uint32_t *left)
     bool lacks_room = false, is_ok = true;
     uint32_t i = 0;
 
-    undo->writer = key_writer_new(undo->loader);
+    undo->writer = key_writer_new(undo->loader, false /* is_target_empty */);
     for (; i < undo->flush->parts_count && is_ok && undo->existing.count < EXISTING_MAX; i++) {
         uint32_t part = undo->flush->first_part + i;
         if (undo->states[i] != PART_WAITING || flush_reader_must_wait(&undo->reader, part)) {

@@ -10,7 +10,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 enum { MEMORY_MAX = 32 << 20, QUOTED_SIZE_MAX = 200 };
 
@@ -184,66 +183,41 @@ bool converter_put_head(struct converter *converter, struct bytes key, const str
 
 /* ---- Keys ---- */
 
-static int compare_rank(const void *a, const void *b)
+/* Take a string, with a record for each of its siblings. */
+static bool take_string(struct converter *converter, const struct export_item *item,
+                        uint32_t versions_count)
 {
-    return version_compare_rank(a, b);
-}
+    struct rdb_record *records = ARENA_ARRAY(&converter->arena, struct rdb_record, versions_count);
+    struct reader in = reader_of(item->siblings);
+    uint32_t count = 0;
 
-/* Return the strings of a key that are live at `wall_ms`, from the oldest to the newest, with
- * memory from `arena`. There are none if no causal write is among them. */
-static struct version *value_siblings(const struct object *object, int64_t wall_ms,
-                                      struct arena *arena, uint32_t *count)
-{
-    struct version *siblings = ARENA_ARRAY(arena, struct version, object->versions_count);
-    bool is_causal = false;
-
-    *count = 0;
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_VALUE && !version_is_head(version) &&
-            !version_is_gone(version, wall_ms)) {
-            is_causal = is_causal || (version->flags & VERSION_CAUSAL) != 0;
-            siblings[(*count)++] = *version;
-        }
+    for (struct rdb_sibling older; rdb_sibling_next(&in, &older);) {
+        records[count++] = string_record(
+            &item->key, &(struct version){.expiry_ms = older.expiry_ms, .payload = older.value});
     }
-    if (!is_causal) {
-        *count = 0;
-    }
-    qsort(siblings, *count, sizeof(*siblings), compare_rank);
-    return siblings;
-}
-
-/* Take a key whose visible value is `shown`. */
-static bool take_key(struct converter *converter, struct bytes stored_key,
-                     const struct key_parts *key, const struct object *object,
-                     const struct version *shown)
-{
-    struct reader in = reader_of(shown->payload);
-    struct collection_id id;
-    uint32_t count;
-    const struct version *siblings =
-        value_siblings(object, converter->options.wall_ms, &converter->arena, &count);
-
-    if (version_is_head(shown)) {
-        if (count > 0) {
-            report(converter, key, "the older siblings of this collection were left out");
-            converter->options.reader->omissions.siblings_count++;
-        }
-        bool has_pages =
-            !value_is_elements(shown->type, shown->payload) && page_head_read(&in, &id);
-        if (has_pages && converter->options.defer != NULL) {
-            return converter->options.defer(converter->options.pages.context, stored_key, shown,
-                                            &id);
-        }
-        return take_head(converter, key, shown);
-    }
-    struct rdb_record *records = ARENA_ARRAY(&converter->arena, struct rdb_record, MAX(count, 1U));
-    for (uint32_t i = 0; i < MAX(count, 1U); i++) {
-        /* If the key has counters, only `shown` includes them, so it stands for the newest. */
-        records[i] = string_record(key, i + 1 < count ? &siblings[i] : shown);
-    }
+    records[count] = string_record(&item->key, &item->value);
+    records[count].is_causal = item->is_causal;
+    records[count].siblings = item->siblings;
     return value_reader_take(converter->options.reader,
-                             &(struct value){records, MAX(count, 1U), .is_causal = count > 0});
+                             &(struct value){records, count + 1, item->is_causal});
+}
+
+static bool take_collection(struct converter *converter, struct bytes stored_key,
+                            const struct export_item *item)
+{
+    const struct version *head = &item->value;
+    struct reader in = reader_of(head->payload);
+    struct collection_id id;
+
+    if (item->has_siblings) {
+        report(converter, &item->key, "the older siblings of this collection were left out");
+        converter->options.reader->omissions.siblings_count++;
+    }
+    bool has_pages = !value_is_elements(head->type, head->payload) && page_head_read(&in, &id);
+    if (has_pages && converter->options.defer != NULL) {
+        return converter->options.defer(converter->options.pages.context, stored_key, head, &id);
+    }
+    return take_head(converter, &item->key, head);
 }
 
 bool converter_put(struct converter *converter, struct bytes stored_key,
@@ -264,5 +238,6 @@ bool converter_put(struct converter *converter, struct bytes stored_key,
                                !reader->wants(reader->context, item.key.database, item.key.user))) {
         return true;
     }
-    return take_key(converter, stored_key, &item.key, object, &item.value);
+    return version_is_head(&item.value) ? take_collection(converter, stored_key, &item)
+                                        : take_string(converter, &item, object->versions_count);
 }

@@ -12,7 +12,8 @@ struct converter;
 
 /* A key or a function library. */
 struct value {
-    const struct rdb_record *records; /* One, or the siblings from the oldest to the newest. */
+    /* One, or the siblings from the oldest to the newest. The last also lists the others. */
+    const struct rdb_record *records;
     uint32_t count;
     bool is_causal; /* The records are strings that RF.SET has written. */
 };

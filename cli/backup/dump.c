@@ -61,19 +61,29 @@ static bool close_file(struct dump *dump, bool is_complete)
     return check_file(dump, error) && is_complete;
 }
 
-static void begin_key(struct dump *dump, unsigned database, struct bytes key, bool has_siblings,
-                      bool has_field_ttls)
+static void begin_key(struct dump *dump, unsigned database, bool has_field_ttls)
 {
-    if (has_siblings) {
-        value_report(dump->options->cluster.subcommand, dump->progress, database, key,
-                     "only the newest sibling was written, because RDB has one value per key");
-        dump->result->omissions.siblings_count++;
-    }
     if (has_field_ttls) {
         rdb_writer_set_dialect(dump->data, dialect_of(dump));
         dump->result->keys_with_field_ttls++;
     }
     rdb_writer_begin_key(dump->data, database);
+}
+
+/* Write the older siblings of the key that has just begun. The list is empty for a collection. */
+static void put_siblings(struct dump *dump, unsigned database, struct bytes key, struct bytes list)
+{
+    struct buf note;
+
+    value_report(dump->options->cluster.subcommand, dump->progress, database, key,
+                 list.size > 0 ? "warning: Redis loads only the newest sibling of this key; "
+                                 "`ringfort import` loads all"
+                               : "the older siblings of this collection were left out");
+    dump->result->omissions.siblings_count += list.size == 0;
+    buf_init(&note, SIZE_MAX);
+    rdb_file_put_siblings(&note, list);
+    rdb_writer_append(dump->data, buf_bytes(&note));
+    buf_release(&note);
 }
 
 /* ---- A snapshot in a backup ---- */
@@ -87,8 +97,10 @@ static bool take_value(void *context, const struct value *value)
         rdb_writer_put_library(dump->data, record->body);
         return true;
     }
-    begin_key(dump, (unsigned)record->database, record->key, value->count > 1,
-              rdb_object_has_field_ttls(record->type_byte));
+    begin_key(dump, (unsigned)record->database, rdb_object_has_field_ttls(record->type_byte));
+    if (value->count > 1) {
+        put_siblings(dump, (unsigned)record->database, record->key, record->siblings);
+    }
     buf_clear(&dump->text);
     rdb_file_put_key(&dump->text, record->key, record->expiry_ms, record->type_byte);
     if (record->type == VALUE_STRING && record->form == RDB_STRING_DECODED) {
@@ -138,8 +150,10 @@ static bool write_key(struct dump *dump, const struct export_item *item)
     const struct key_parts *key = &item->key;
     const struct export_sink sink = {append_part, dump};
 
-    begin_key(dump, key->database, key->user, item->has_siblings,
-              export_has_field_ttls(&item->value));
+    begin_key(dump, key->database, export_has_field_ttls(&item->value));
+    if (item->has_siblings) {
+        put_siblings(dump, key->database, key->user, item->siblings);
+    }
     if (exporter_put_key(dump->exporter, key->user, &item->value, sink)) {
         dump->result->keys++;
         return true;

@@ -1,7 +1,7 @@
 /* cli/backup/dump.h - writes the keys and function libraries of a snapshot to an RDB file.
  *
- * RDB has one value per key, so it cannot express the siblings of causal writes. The file has only
- * the value that GET returns, and the keys that had more are reported. */
+ * The file has the siblings of causal writes in a form that Redis ignores (redis/rdb/file.h), so
+ * the keys that have some are named. */
 #pragma once
 
 #include "cli/backup/cluster_snapshot.h"

@@ -15,10 +15,9 @@ struct key_writer_counts {
     uint64_t kept, expired, libraries;
 };
 
-/* Return a writer that uses `loader`, which is borrowed. Refused keys are reported through it. */
-struct key_writer *key_writer_new(struct loader *loader);
-/* Declare that none of the keys exists, which saves deleting those with siblings. */
-void key_writer_expect_empty(struct key_writer *writer);
+/* Return a writer that uses `loader`, which is borrowed. Refused keys are reported through it. If
+ * `is_target_empty`, the keys with siblings need not be deleted first. */
+struct key_writer *key_writer_new(struct loader *loader, bool is_target_empty);
 /* Begin to write a value, which is copied if necessary. This is the `take` of a struct value_reader
  * whose context is the writer. Return false if the loader has stopped. */
 MUST_CHECK bool key_writer_take(void *writer, const struct value *value);

@@ -330,10 +330,8 @@ static bool restore_keys(struct restore *restore)
 {
     struct key_writer_counts *counts = &restore->result->counts;
 
-    restore->writer = key_writer_new(restore->loader);
-    if (restore->options->existing == EXISTING_UNUSED && !restore->is_repeated) {
-        key_writer_expect_empty(restore->writer);
-    }
+    restore->writer = key_writer_new(
+        restore->loader, restore->options->existing == EXISTING_UNUSED && !restore->is_repeated);
     /* With --keep, the survey counts the kept keys that differ, and its reads race with the writes.
      * That is harmless: a key being restored is absent or has the snapshot's value. */
     if (restore->options->existing == EXISTING_KEPT) {

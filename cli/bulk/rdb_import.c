@@ -3,6 +3,7 @@
 
 #include "cli/bulk/large_value.h"
 #include "cli/bulk/loader.h"
+#include "cli/bulk/sibling_writer.h"
 #include "cli/bulk/sorter.h"
 #include "config/options.h"
 #include "quorum/record/bulk.h"
@@ -49,6 +50,7 @@ struct rdb_import {
     const struct rdb_import_options *options;
     struct rdb_import_counts *counts;
     struct sorter *sorter;
+    struct sibling_writer *siblings;
     struct arena arena;
     /* The progress counts a key, and its part of the file, when the key is sent. */
     uint64_t keys_count; /* The keys that were read in this phase, or are in the sorter. */
@@ -532,6 +534,11 @@ static bool load_library(struct loader *loader, struct bytes code, bool keeps)
     return is_loaded;
 }
 
+static bool has_passed(const struct loader *loader, int64_t expiry_ms)
+{
+    return expiry_ms != 0 && expiry_ms <= loader_now_ms(loader);
+}
+
 /* Return true for a key that the caller must write, and deal with any other record. */
 static bool check_record(struct rdb_import *import, const struct rdb_record *record)
 {
@@ -550,21 +557,26 @@ static bool check_record(struct rdb_import *import, const struct rdb_record *rec
     } else if (!options->is_increment && export_is_marker(record->database, record->key)) {
         loader_report(loader, WAS_RESTORING); /* SYNC of release 2.0 sends the key, not a note. */
     } else {
-        if (record->lacks_siblings) {
-            loader_report_key(loader, record->database, record->key,
-                              "only the newest sibling is copied; a backup has all of them");
+        if (record->lacks_siblings || (record->is_causal && loader_is_redis(loader))) {
+            loader_report_key(
+                loader, record->database, record->key,
+                record->lacks_siblings
+                    ? "only the newest sibling is copied; a backup has all of them"
+                    : "only the newest sibling is copied, because Redis has one value per key");
         }
         if (options->on_expiry != NULL &&
             (record->expiry_ms != 0 || rdb_object_has_field_ttls(record->type_byte))) {
             options->on_expiry(options->context, record);
         }
-        if (record->expiry_ms != 0 && record->expiry_ms <= loader_now_ms(loader)) {
-            counts->expired++;
-        } else {
+        if (!has_passed(loader, record->expiry_ms)) {
             loader_expect_key(loader, record);
-            counts->keys++;
-            return true;
+        } else if (loader_is_redis(loader) ||
+                   has_passed(loader, rdb_record_last_expiry_ms(record))) {
+            counts->expired++;
+            return false;
         }
+        counts->keys++;
+        return true;
     }
     return false;
 }
@@ -576,9 +588,12 @@ static void add_key(struct rdb_import *import, const struct rdb_record *record, 
     bool is_quorum = loader_is_quorum_database(loader, record->database);
 
     import->keys_count++;
-    if (loader_existing(loader) == EXISTING_UNUSED && !import->options->is_increment &&
-        !loader_is_redis(loader) && fits_batch(record) &&
-        (record->type == VALUE_STRING || !is_quorum)) {
+    if (record->is_causal && !loader_is_redis(loader) &&
+        rdb_import_refusal(loader, record) == NULL) {
+        sibling_writer_add(import->siblings, record);
+    } else if (loader_existing(loader) == EXISTING_UNUSED && !import->options->is_increment &&
+               !loader_is_redis(loader) && fits_batch(record) &&
+               (record->type == VALUE_STRING || !is_quorum)) {
         sort_key(import, record, size);
     } else if (loader_existing(loader) == EXISTING_KEPT && is_quorum &&
                record->body.size <= VALUE_RECORD_MAX) { /* A larger value is refused anyway. */
@@ -606,6 +621,7 @@ void rdb_import_begin(struct rdb_import *import, struct loader *loader,
     import->loader = loader;
     import->options = options;
     import->counts = counts;
+    import->siblings = sibling_writer_new(loader, options->is_target_empty);
     import->sorter = sorter_new(
         (struct sorter_options){directory, directory != NULL ? RUN_SIZE : ORDERED_RUN_SIZE});
     if (shows_progress(import)) {
@@ -628,6 +644,7 @@ bool rdb_import_end(struct rdb_import *import)
     do {
         is_done = loader_flush(import->loader);
     } while (is_done && load_declined(import));
+    is_done = sibling_writer_finish(import->siblings) && is_done;
     if (shows_progress(import)) {
         progress_clear(loader_progress(import->loader));
     }

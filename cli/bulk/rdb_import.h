@@ -6,7 +6,8 @@
  *
  * Small keys are sorted into the order in which nodes store them, and are written in batches with
  * RF.BULKWRITE. All others, and those that the cluster declines, take ordinary commands. So do
- * all keys unless the loader has EXISTING_UNUSED, and with EXISTING_KEPT none is replaced. */
+ * all keys unless the loader has EXISTING_UNUSED, and with EXISTING_KEPT none is replaced. A key
+ * with siblings goes to sibling_writer.h. Redis gets only its newest value, which is reported. */
 #pragma once
 
 #include "base/bytes.h"
@@ -32,6 +33,7 @@ struct rdb_import_options {
      * progress is shown. */
     bool is_increment;
     bool keeps_libraries; /* A library that exists is not replaced. */
+    bool is_target_empty; /* None of the keys exists. */
 };
 
 /* Return an import without a file, for rdb_import_add. */

@@ -20,8 +20,9 @@ enum {
     RETRY_MS = 200,
     REFRESH_MS = 1000, /* A consumer can outlive all the members that it knew at first. */
     INTERRUPTED_ATTEMPTS = 3,
-    STALL_MS = 8000,       /* If all replicas are up, an orphan is resolved sooner. */
-    WINDOW_SIZE = 4 << 20, /* The values that are fetched together. */
+    STALL_MS = 8000,                 /* If all replicas are up, an orphan is resolved sooner. */
+    WINDOW_SIZE = 4 << 20,           /* The values that are fetched together. */
+    SIBLINGS_SIZE_GUESS = 256 << 10, /* No command tells the size of all siblings. */
     TOKEN_SIZE_MAX = 64 << 20,
 };
 
@@ -40,8 +41,8 @@ struct consumer {
     /* The keys of the last batch, until it is acknowledged: database u8 | size be32 | key. */
     struct buf unconfirmed;
     size_t unconfirmed_count;
-    bool has_failed_over; /* A connection has failed since that batch was read. */
-    bool omits_siblings;  /* The node of the connection lacks the option SIBLINGS. */
+    bool has_failed_over;  /* A connection has failed since that batch was read. */
+    unsigned lacked_count; /* The SIBLING_OPTIONS that the node of the connection does not know. */
     bool has_position, has_warned, is_rolled_back;
 };
 
@@ -172,7 +173,7 @@ static void fail_connection(struct consumer *consumer, const redisReply *reply)
     consumer->client = NULL;
     consumer->node++;
     consumer->has_failed_over = true;
-    consumer->omits_siblings = false;
+    consumer->lacked_count = 0;
     consumer->timeout_ms = MIN(2 * consumer->timeout_ms, TIMEOUT_MAX_MS);
 }
 
@@ -509,20 +510,6 @@ bool consumer_count_keys(struct consumer *consumer, unsigned database, uint64_t 
     return is_done;
 }
 
-bool consumer_check_merged(struct consumer *consumer, unsigned database, struct bytes key,
-                           bool *is_merged)
-{
-    struct pipeline pipeline = pipeline_new();
-
-    pipeline_add_read(&pipeline, &consumer->nodes,
-                      (struct key_read){"RF.GET", NULL, (int)database, key});
-    bool is_done = pipeline_run(consumer, &pipeline);
-    const redisReply *reply = is_done ? pipeline_reply(&pipeline, 0) : NULL;
-    *is_merged = is_done && reply->elements == 4 && reply->element[3]->elements <= 1;
-    pipeline_release(&pipeline);
-    return is_done;
-}
-
 bool consumer_read_expiries(struct consumer *consumer, unsigned database, const struct bytes *keys,
                             size_t count, int64_t *times)
 {
@@ -547,8 +534,9 @@ bool consumer_read_expiries(struct consumer *consumer, unsigned database, const 
 /* A change of the current batch. */
 struct entry {
     struct change change;
-    bool needs_value; /* The value must be fetched. */
-    size_t size;      /* Of that value. */
+    bool needs_value;    /* The value must be fetched. */
+    bool needs_siblings; /* The key may have siblings, which must be fetched. */
+    size_t size;         /* Of what is fetched. */
 };
 
 /* Return whether the elements of an entry after its name have the types in `shape`: `s` for a
@@ -576,6 +564,27 @@ static struct bytes encode_string(struct bytes value, struct arena *arena)
     return buf_bytes(&out);
 }
 
+/* Take the last field of a `set` entry, which is a flag, a list, or null for a list that is too
+ * large. Return false if it is malformed. */
+static bool parse_siblings(const redisReply *field, struct arena *arena, struct change *change)
+{
+    struct rdb_sibling *siblings = ARENA_ARRAY(arena, struct rdb_sibling, field->elements);
+
+    for (size_t i = 0; i < field->elements; i++) {
+        const redisReply *pair = field->element[i];
+        if (pair->elements < 2 || pair->element[1]->str == NULL) {
+            return false;
+        }
+        siblings[i] = (struct rdb_sibling){MAX(pair->element[0]->integer, 0),
+                                           redis_reply_bytes(pair->element[1])};
+    }
+    change->has_siblings =
+        field->type == REDIS_REPLY_NIL || field->integer != 0 || field->elements > 0;
+    change->siblings = siblings;
+    change->siblings_count = field->elements;
+    return true;
+}
+
 /* Return false if the entry is malformed, or of a kind that cannot be ignored safely. */
 static bool parse_entry(const redisReply *reply, struct arena *arena, struct entry *entry)
 {
@@ -590,7 +599,9 @@ static bool parse_entry(const redisReply *reply, struct arena *arena, struct ent
         if (is_set) {
             change->type = fields[3]->str;
             change->expiry_ms = MAX(fields[4]->integer, 0);
-            change->has_siblings = has_shape(reply, "set", "issivi") && fields[6]->integer != 0;
+            if (reply->elements > 6 && !parse_siblings(fields[6], arena, change)) {
+                return false;
+            }
             entry->needs_value = fields[5]->str == NULL;
             change->value = encode_string(redis_reply_bytes(fields[5]), arena);
         }
@@ -635,7 +646,7 @@ static bool measure(struct consumer *consumer, struct entry *entries, size_t cou
         entry->size = reply->type == REDIS_REPLY_ERROR ? consumer->options.value_size_max
                                                        : (size_t)reply->integer;
         if (entry->size > consumer->options.value_size_max) {
-            entry->needs_value = false;
+            entry->needs_value = entry->needs_siblings = false;
             entry->change.error = "the value is too large";
         }
     }
@@ -663,6 +674,39 @@ static bool take_value(struct consumer *consumer, const redisReply *reply, struc
     return true;
 }
 
+/* Complete a change with the reply of RF.GET, if that has several values. A collection, or a string
+ * in pages, has none that RF.GET could return. */
+static void take_siblings(const redisReply *reply, struct arena *arena, struct change *change)
+{
+    if (redis_reply_has_code(reply, "WRONGTYPE") && !change->has_siblings) {
+        return;
+    }
+    if (reply->elements != 4) { /* A further field says that there are more than it returns. */
+        change->error = reply->type == REDIS_REPLY_ERROR ? reply->str : "it has too many siblings";
+        return;
+    }
+    const redisReply *list = reply->element[3];
+    change->has_siblings = list->elements > 1;
+    if (!change->has_siblings) {
+        return;
+    }
+    struct rdb_sibling *siblings = ARENA_ARRAY(arena, struct rdb_sibling, list->elements);
+    for (size_t i = 0; i < list->elements; i++) {
+        const redisReply *map = list->element[i]; /* value, timestamp, dot, ttl_ms */
+        if (map->elements < 8 || map->element[1]->str == NULL) {
+            change->error = "the reply of RF.GET is malformed";
+            return;
+        }
+        int64_t ttl_ms = map->element[7]->integer, now_ms = progress_unix_ms();
+        siblings[i] =
+            (struct rdb_sibling){ttl_ms < 0 ? 0 : now_ms + MIN(ttl_ms, INT64_MAX - now_ms),
+                                 redis_reply_bytes(map->element[1])};
+        change->has_rough_expiry |= ttl_ms >= 0;
+    }
+    change->siblings = siblings;
+    change->siblings_count = list->elements;
+}
+
 bool consumer_has_state(struct consumer *consumer, const struct change *change, bool *is_same)
 {
     struct pipeline pipeline = pipeline_new();
@@ -678,13 +722,32 @@ bool consumer_has_state(struct consumer *consumer, const struct change *change, 
     return is_done;
 }
 
+/* DUMP refuses a string with siblings, so GET must supply the newest. The value is copied into
+ * `arena`. Return false after printing an error. */
+static bool fetch_newest(struct consumer *consumer, struct change *change, struct arena *arena)
+{
+    struct pipeline pipeline = pipeline_new();
+
+    pipeline_add_read(&pipeline, &consumer->nodes,
+                      (struct key_read){"GET", NULL, change->database, change->key});
+    bool is_done = pipeline_run(consumer, &pipeline);
+    if (is_done && pipeline_reply(&pipeline, 0)->type == REDIS_REPLY_STRING) {
+        change->value = encode_string(redis_reply_bytes(pipeline_reply(&pipeline, 0)), arena);
+        change->error = NULL;
+    }
+    pipeline_release(&pipeline);
+    return is_done;
+}
+
 /* Visit the first entries, whose missing values fill one window. Return their number, or 0. */
 static size_t visit_window(struct consumer *consumer, struct entry *entries, size_t count,
                            struct change_visitor visitor)
 {
     struct pipeline pipeline = pipeline_new();
     size_t end = 0;
+    struct arena arena;
 
+    arena_init(&arena, 4096);
     for (size_t size = 0; end < count && size < WINDOW_SIZE; end++) {
         const struct change *change = &entries[end].change;
         if (entries[end].needs_value) {
@@ -692,15 +755,27 @@ static size_t visit_window(struct consumer *consumer, struct entry *entries, siz
             pipeline_add_read(&pipeline, &consumer->nodes,
                               (struct key_read){"DUMP", NULL, change->database, change->key});
         }
+        if (entries[end].needs_siblings) {
+            size += change->has_siblings ? SIBLINGS_SIZE_GUESS : 0;
+            pipeline_add_read(&pipeline, &consumer->nodes,
+                              (struct key_read){"RF.GET", NULL, change->database, change->key});
+        }
     }
     bool is_done = pipeline_run(consumer, &pipeline);
     for (size_t i = 0, at = 0; i < end && is_done; i++) {
-        is_done = !entries[i].needs_value ||
-                  take_value(consumer, pipeline_reply(&pipeline, at++), &entries[i].change);
+        struct change *change = &entries[i].change;
+        if (entries[i].needs_value) {
+            is_done = take_value(consumer, pipeline_reply(&pipeline, at++), change) &&
+                      (change->error == NULL || fetch_newest(consumer, change, &arena));
+        }
+        if (is_done && entries[i].needs_siblings) {
+            take_siblings(pipeline_reply(&pipeline, at++), &arena, change);
+        }
         if (is_done) {
-            visitor.visit(visitor.context, &entries[i].change);
+            visitor.visit(visitor.context, change);
         }
     }
+    arena_release(&arena);
     pipeline_release(&pipeline);
     return is_done ? end : 0;
 }
@@ -753,6 +828,8 @@ static bool visit_unconfirmed(struct consumer *consumer, struct change_visitor v
         is_done = expect(consumer, "TYPE", type, REDIS_REPLY_STATUS) &&
                   expect(consumer, "PEXPIRETIME", expiry, REDIS_REPLY_INTEGER);
         entries[i].needs_value = is_done && strcmp(type->str, "none") != 0;
+        entries[i].needs_siblings =
+            is_done && consumer->options.wants_siblings && strcmp(type->str, "string") == 0;
         entries[i].change.kind = entries[i].needs_value ? CHANGE_SET : CHANGE_DELETE;
         entries[i].change.type = type->str;
         entries[i].change.expiry_ms = MAX(expiry->integer, 0);
@@ -776,7 +853,10 @@ static bool visit_entries(struct consumer *consumer, const redisReply *list,
     for (size_t i = 0; i < count && is_done; i++) {
         is_done = parse_entry(list->element[i], &arena, &entries[i]) ||
                   refuse(consumer, "RF.CHANGES READ", "an entry is malformed");
-        remember_key(consumer, &entries[i].change);
+        const struct change *change = &entries[i].change;
+        entries[i].needs_siblings =
+            consumer->options.wants_siblings && change->has_siblings && change->siblings_count == 0;
+        remember_key(consumer, change);
     }
     is_done = is_done && visit_all(consumer, entries, count, visitor);
     arena_release(&arena);
@@ -784,21 +864,26 @@ static bool visit_entries(struct consumer *consumer, const redisReply *list,
     return is_done;
 }
 
-/* A node of release 2.0 answers the option SIBLINGS with a syntax error. */
+/* Release 2.3 answers the first of these with a syntax error, and release 2.0 both. */
+static const char *const SIBLING_OPTIONS[] = {"WITHSIBLINGS", "SIBLINGS"};
+
 static redisReply *request_batch(struct consumer *consumer, unsigned block_ms)
 {
     char digits[RDB_INTEGER_TEXT_SIZE];
-    const struct bytes options[] = {BYTES_LITERAL("SIBLINGS"), BYTES_LITERAL("BLOCK"),
-                                    rdb_format_integer(block_ms, digits)};
+    struct bytes options[] = {
+        {NULL, 0}, BYTES_LITERAL("BLOCK"), rdb_format_integer(block_ms, digits)};
     size_t count = block_ms > 0 ? 3 : 1;
 
-    if (!consumer->omits_siblings) {
+    while (consumer->options.wants_siblings &&
+           consumer->lacked_count < ARRAY_COUNT(SIBLING_OPTIONS)) {
+        unsigned tried = consumer->lacked_count;
+        options[0] = bytes_of(SIBLING_OPTIONS[tried]);
         redisReply *reply = call_changes(consumer, "READ", options, count);
         if (!redis_reply_has_code(reply, "ERR")) {
             return reply;
         }
         freeReplyObject(reply);
-        consumer->omits_siblings = true;
+        consumer->lacked_count = tried + 1;
     }
     return call_changes(consumer, "READ", options + 1, count - 1);
 }

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "node/io/redis_client.h"
+#include "redis/rdb/file.h"
 
 #include <signal.h>
 
@@ -33,6 +34,10 @@ struct change {
     struct bytes value; /* An RDB object with its type byte (redis/rdb/object.h). */
     const char *error;  /* Why the value is missing, or NULL. */
     bool has_siblings;  /* The key has further values. Nodes of release 2.0 do not say so. */
+    /* With `wants_siblings`: all values of such a key, newest first, unless there is an `error`. */
+    const struct rdb_sibling *siblings;
+    size_t siblings_count;
+    bool has_rough_expiry; /* Their expiry times come from TTLs and this machine's clock. */
     uint16_t first_slot, last_slot;
     const char *reason; /* Of a reset: "new", "flush" or "behind". */
 };
@@ -66,6 +71,7 @@ struct consumer_options {
     int port;
     const struct redis_client_options *client;
     bool saves_position;                         /* The last token outlives the process. */
+    bool wants_siblings;                         /* Changes have the values of all siblings. */
     size_t value_size_max;                       /* A larger value is not fetched. */
     struct progress *progress;                   /* It is cleared before each message. */
     const volatile sig_atomic_t *is_interrupted; /* Once it is set, few requests are repeated. */
@@ -103,10 +109,6 @@ MUST_CHECK bool consumer_read(struct consumer *consumer, unsigned block_ms,
 /* Move the cursor past the last batch. Until then, the next read delivers its keys again. That
  * also happens if a node fails meanwhile, which is no error. */
 MUST_CHECK bool consumer_acknowledge(struct consumer *consumer);
-/* Set `*is_merged` to whether the key is known to have no siblings. A user without RF.GET cannot
- * know that. */
-MUST_CHECK bool consumer_check_merged(struct consumer *consumer, unsigned database,
-                                      struct bytes key, bool *is_merged);
 /* Read what PEXPIRETIME returns for `count` keys into `times`. */
 MUST_CHECK bool consumer_read_expiries(struct consumer *consumer, unsigned database,
                                        const struct bytes *keys, size_t count, int64_t *times);

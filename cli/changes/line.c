@@ -133,6 +133,18 @@ static bool put_value(struct buf *out, struct bytes object)
     return is_valid && (!rdb_object_has_field_ttls(object.data[0]) || put_pass(&printer, object));
 }
 
+static void put_siblings(struct buf *out, const struct change *change)
+{
+    json_begin_array(out, "siblings");
+    for (size_t i = 0; i < change->siblings_count; i++) {
+        json_begin_object(out, NULL);
+        json_put_optional(out, "expiry_ms", (uint64_t)change->siblings[i].expiry_ms, 0 /* none */);
+        json_put_binary(out, "value", change->siblings[i].value);
+        json_end_object(out);
+    }
+    json_end_array(out);
+}
+
 static void put_state(struct buf *out, const struct change *change)
 {
     json_put_optional(out, "expiry_ms", (uint64_t)change->expiry_ms, 0 /* none */);
@@ -143,6 +155,9 @@ static void put_state(struct buf *out, const struct change *change)
         json_put_text(out, "type", change->type);
         json_put_text(out, "error",
                       change->error != NULL ? change->error : "the value is malformed");
+    }
+    if (change->siblings_count > 0) {
+        put_siblings(out, change);
     }
 }
 

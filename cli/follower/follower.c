@@ -117,28 +117,53 @@ static bool write_keys(struct follower *follower)
     return is_done && loader_flush(follower->loader);
 }
 
+/* Append a key with all its siblings. Return when the last of them expires, or 0 for never. */
+static int64_t add_siblings(struct buf *out, const struct change *change)
+{
+    const struct rdb_sibling *newest = &change->siblings[0];
+    struct buf older;
+
+    buf_init(&older, SIZE_MAX);
+    for (size_t i = change->siblings_count - 1; i > 0; i--) {
+        rdb_sibling_put(&older, change->siblings[i]);
+    }
+    rdb_file_put_siblings(out, buf_bytes(&older));
+    rdb_file_put_key(out, change->key, newest->expiry_ms, RDB_TYPE_STRING);
+    rdb_put_string(out, newest->value);
+    int64_t last_ms = rdb_record_last_expiry_ms(
+        &(struct rdb_record){.expiry_ms = newest->expiry_ms, .siblings = buf_bytes(&older)});
+    buf_release(&older);
+    return last_ms;
+}
+
 static void add_value(struct follower *follower, const struct change *change)
 {
     struct buf *out = key_file_buffer(&follower->file), *expiries = &follower->batch.expiries;
+    int64_t expiry_ms = change->expiry_ms;
 
     rdb_file_put_database(out, (unsigned)change->database);
-    rdb_file_put_key(out, change->key, change->expiry_ms, change->value.data[0]);
-    buf_put(out, change->value.data + 1, change->value.size - 1);
-    if (change->expiry_ms != 0) {
+    if (change->siblings_count > 1 && !loader_is_redis(follower->loader)) {
+        expiry_ms = add_siblings(out, change);
+    } else {
+        rdb_file_put_key(out, change->key, change->expiry_ms, change->value.data[0]);
+        buf_put(out, change->value.data + 1, change->value.size - 1);
+    }
+    if (expiry_ms != 0) {
         buf_put_u8(expiries, (uint8_t)change->database);
-        buf_put_be64(expiries, (uint64_t)change->expiry_ms);
+        buf_put_be64(expiries, (uint64_t)expiry_ms);
         buf_put_be32(expiries, (uint32_t)change->key.size);
         buf_put_bytes(expiries, change->key);
     }
 }
 
-/* The application may yet merge the siblings, so they are only reported at the end. */
+/* Redis gets only the newest sibling. The application may yet merge them, so they are only reported
+ * at the end. */
 static void note_siblings(struct follower *follower, const struct change *change, uint64_t hash)
 {
     const struct work_list_entry entry = {(unsigned)change->database, WORK_LIST_SIBLINGS,
                                           change->key};
 
-    if (change->kind == CHANGE_SET && change->has_siblings) {
+    if (change->kind == CHANGE_SET && change->has_siblings && loader_is_redis(follower->loader)) {
         (void)map_set(&follower->siblings, hash, follower);
         work_list_add(&follower->work_list, entry);
     } else if (map_remove(&follower->siblings, hash) != NULL) {
@@ -160,7 +185,9 @@ static void on_key(struct follower *follower, const struct change *change)
         stale_keys_on_write(&follower->stale, database, change->key);
     }
     note_siblings(follower, change, hash);
-    if (change->error != NULL || large_keys_has(follower->large, database, change->key)) {
+    /* The snapshot from which large keys are read has exact expiry times. */
+    if (change->error != NULL || change->has_rough_expiry ||
+        large_keys_has(follower->large, database, change->key)) {
         large_keys_add(follower->large, database, change->key);
         return;
     }
@@ -429,6 +456,11 @@ static void on_work_list_entry(void *context, struct work_list_entry entry)
                        (struct stale_slots){.last = SLOTS_COUNT - 1});
     } else if (entry.kind == WORK_LIST_LARGE_KEY && entry.key.size <= KEY_USER_MAX) {
         large_keys_add(follower->large, entry.database, entry.key);
+    } else if (entry.kind == WORK_LIST_SIBLINGS && !loader_is_redis(follower->loader) &&
+               entry.key.size <= KEY_USER_MAX) {
+        /* A run of version 2.3 has copied only the newest sibling. */
+        large_keys_add(follower->large, entry.database, entry.key);
+        work_list_remove(&follower->work_list, entry);
     } else if (entry.kind == WORK_LIST_SIBLINGS) {
         (void)map_set(&follower->siblings, hash_seeded(entry.key, entry.database), follower);
     } else if (entry.kind == WORK_LIST_INCOMPLETE) {
@@ -600,6 +632,7 @@ static bool open_connections(struct follower *follower)
                                                 .port = options->source->port,
                                                 .client = &options->source->options,
                                                 .saves_position = true,
+                                                .wants_siblings = true,
                                                 .value_size_max = LARGE_SIZE,
                                                 .progress = loader_progress(follower->loader),
                                                 .is_interrupted = options->is_interrupted});
@@ -637,21 +670,6 @@ static void visit_work_lists(struct follower *follower,
         if ((follower->used_databases >> database & 1) != 0) {
             work_list_read(&follower->work_list, database, on_entry, follower);
         }
-    }
-}
-
-/* A run of version 2.0 may have copied the merge of siblings, and has then left their entry. */
-static void forget_if_merged(void *context, struct work_list_entry entry)
-{
-    struct follower *follower = context;
-    bool is_merged = false;
-
-    if (entry.kind == WORK_LIST_SIBLINGS && !follower->has_failed) {
-        follower->has_failed =
-            !consumer_check_merged(follower->consumer, entry.database, entry.key, &is_merged);
-    }
-    if (is_merged) {
-        work_list_remove(&follower->work_list, entry);
     }
 }
 
@@ -707,7 +725,6 @@ static enum follower_result run(struct follower *follower)
     key_file_init(&follower->file, follower->loader, directory);
     follower->last = (struct consumer_batch){.changes_count = 1};
     follower->has_failed = !open_stream(follower);
-    visit_work_lists(follower, forget_if_merged);
     follow(follower);
     follower->has_failed = follower->has_failed || !verify(follower);
     if (!follower->has_failed) {

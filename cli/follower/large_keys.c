@@ -159,18 +159,25 @@ static bool append_part(void *context, struct bytes part)
     return loader_tick(large->options.loader);
 }
 
-/* Replace a key of the target by `value`. Return false if the source or the loader has failed. */
+/* Replace a key of the target by `item`. Return false if the source or the loader has failed. */
 static bool write_value(struct large_keys *large, struct snapshot_reader *reader,
-                        const struct large_key *key, const struct version *value)
+                        const struct large_key *key, const struct export_item *item)
 {
     struct loader *loader = large->options.loader;
-    bool renames = !loader_is_quorum_database(loader, key->database);
+    const struct version *value = &item->value;
+    /* RENAME cannot move siblings. The follower itself reports those that Redis lacks. */
+    bool has_siblings = item->has_siblings && !loader_is_redis(loader);
+    bool renames = !loader_is_quorum_database(loader, key->database) &&
+                   !(has_siblings && item->siblings.size > 0);
     struct bytes name = renames ? bytes_of(large->options.work_list->temporary_key) : key->name;
     struct exporter *exporter = exporter_new(export_pages_of(reader), RDB_VALKEY);
     uint64_t failures_count = loader_failures_count(loader);
 
     key_file_clear(&large->file);
     rdb_file_put_database(key_file_buffer(&large->file), key->database);
+    if (has_siblings) {
+        rdb_file_put_siblings(key_file_buffer(&large->file), item->siblings);
+    }
     bool is_read =
         exporter_put_key(exporter, name, value, (struct export_sink){append_part, large});
     exporter_free(exporter);
@@ -189,7 +196,11 @@ static bool write_value(struct large_keys *large, struct snapshot_reader *reader
             loader_warn_key(loader, key->database, key->name, "the message above is for this key");
         }
         rename_temporary(large, key);
-    } else if (value->expiry_ms != 0 && value->expiry_ms <= progress_unix_ms()) {
+        return true;
+    }
+    int64_t last_ms = rdb_record_last_expiry_ms(
+        &(struct rdb_record){.expiry_ms = value->expiry_ms, .siblings = item->siblings});
+    if (last_ms != 0 && last_ms <= progress_unix_ms()) {
         delete (loader, key->database, key->name);
     }
     return true;
@@ -201,7 +212,7 @@ static bool copy_key(struct large_keys *large, struct snapshot_reader *reader,
 {
     struct loader *loader = large->options.loader;
     struct object object;
-    struct version value;
+    struct export_item item;
 
     arena_reset(&large->arena);
     const struct bytes stored = key_encode(&large->arena, (uint8_t)key->database, key->name);
@@ -209,9 +220,10 @@ static bool copy_key(struct large_keys *large, struct snapshot_reader *reader,
         return false;
     }
     delete (loader, key->database, bytes_of(large->options.work_list->temporary_key));
-    if (!export_find_value(&object, reader->sources->wall_ms, &large->arena, &value)) {
+    if (export_decode(stored, &object, reader->sources->wall_ms, &large->arena, &item) ==
+        EXPORT_NOTHING) {
         delete (loader, key->database, key->name);
-    } else if (!write_value(large, reader, key, &value)) {
+    } else if (!write_value(large, reader, key, &item)) {
         return false;
     }
     return loader_tick(loader);

@@ -13,7 +13,7 @@ struct loader;
 enum work_list_kind {
     WORK_LIST_STALE_KEYS = 's', /* The database may have keys that the source lacks. */
     WORK_LIST_LARGE_KEY = 'k',  /* The rest of the member is a key that must be copied. */
-    WORK_LIST_SIBLINGS = 'm',   /* The rest is a key of which only one value was copied. */
+    WORK_LIST_SIBLINGS = 'm',   /* The rest is a key of which Redis has only one value. */
     WORK_LIST_INCOMPLETE = 'i', /* Something was left out. */
 };
 

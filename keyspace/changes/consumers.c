@@ -237,6 +237,12 @@ static void deliver(struct task *task, struct partition_changes changes)
     for (uint32_t i = 0; i < changes.keys_count; i++) {
         keys[i].key = arena_copy_bytes(arena, keys[i].key);
         keys[i].value = arena_copy_bytes(arena, keys[i].value);
+        struct changed_sibling *siblings =
+            arena_copy(arena, keys[i].siblings, keys[i].siblings_count * sizeof(*siblings));
+        for (uint32_t j = 0; j < keys[i].siblings_count; j++) {
+            siblings[j].value = arena_copy_bytes(arena, siblings[j].value);
+        }
+        keys[i].siblings = siblings;
     }
     changes.keys = keys;
     changes.next =
@@ -257,7 +263,8 @@ static void send_request(struct forward *forward, uint16_t member)
     struct message message = {.type = MESSAGE_CHANGES,
                               .partition = task->partition,
                               .request = forward->pending.id,
-                              .changes = {task->stored, task->keys_max, request->query.extra_key}};
+                              .changes = {task->stored, task->keys_max, request->query.extra_key,
+                                          .wants_siblings = request->query.wants_siblings}};
 
     if (member == request->env->options.self) {
         change_source_on_request(request->consumers->source, member, &message);

@@ -46,6 +46,7 @@ struct changes_response {
     uint64_t epoch;
     uint32_t reachable; /* The replicas of `epoch` for which `origin` can be the relay. */
     struct bytes extra_key;
+    bool wants_siblings;
     struct log_cursor cursor;
     struct message_changes_page fields;
 
@@ -243,6 +244,59 @@ static void end_listing(struct changes_response *response)
 
 static void read_keys(struct changes_response *response);
 
+/* Read the key whose index is the token of `waiter`. */
+static void start_read(struct changes_response *response, enum op_kind kind, struct callback waiter)
+{
+    struct change_source *source = response->source;
+    struct op op = change_source_operation(source->env, kind, response->keys[waiter.token].key);
+
+    op.is_local = true;
+    op.relay = response->origin;
+    if (response->epoch == source->env->replicas[response->partition].epoch) {
+        op.relay_reaches = response->reachable;
+    }
+    op.parent = response->pending.id;
+    op.omitted_size_min = CHANGE_VALUE_MAX + 1;
+    coordinator_start(source->coordinator, &op, waiter);
+}
+
+static void end_read(struct changes_response *response)
+{
+    ASSERT(response->ended_count < response->started_count);
+    response->ended_count++;
+    read_keys(response);
+}
+
+/* If the siblings are large, cannot be read, or have been merged since the first read, the key is
+ * reported without them. The consumer then reads them itself. */
+static void on_siblings(void *context, uint64_t index, const void *answer)
+{
+    struct changes_response *response = context;
+    const struct op_result *result = answer;
+    struct changed_key *key = &response->keys[index];
+    uint32_t count = result->outcome == OUTCOME_DONE ? result->siblings_count : 0;
+    size_t size = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        size += result->siblings[i].payload.size;
+    }
+    if (count > 1 && size <= CHANGE_VALUE_MAX) {
+        struct changed_sibling *siblings =
+            ARENA_ARRAY(&response->arena, struct changed_sibling, count);
+        for (uint32_t i = 0; i < count; i++) {
+            siblings[i] = (struct changed_sibling){
+                result->siblings[i].expiry_ms,
+                arena_copy_bytes(&response->arena, result->siblings[i].payload)};
+        }
+        key->siblings = siblings;
+        key->siblings_count = count;
+        key->expiry_ms = siblings[0].expiry_ms;
+        key->value = siblings[0].value;
+        response->bytes += size + count * sizeof(*siblings);
+    }
+    end_read(response);
+}
+
 static void on_key(void *context, uint64_t index, const void *answer)
 {
     struct changes_response *response = context;
@@ -250,8 +304,6 @@ static void on_key(void *context, uint64_t index, const void *answer)
     struct changed_key *key = &response->keys[index];
 
     ASSERT(index < response->started_count);
-    ASSERT(response->ended_count < response->started_count);
-    response->ended_count++;
     response->bytes += key->key.size + result->value.size;
     if (result->outcome != OUTCOME_DONE) {
         response->failure = result->outcome;
@@ -267,7 +319,11 @@ static void on_key(void *context, uint64_t index, const void *answer)
             key->value = arena_copy_bytes(&response->arena, result->value);
         }
     }
-    read_keys(response);
+    if (response->wants_siblings && key->has_siblings && key->has_value) {
+        start_read(response, OP_CAUSAL_GET, (struct callback){on_siblings, response, index});
+    } else {
+        end_read(response);
+    }
 }
 
 static bool may_read_next(const struct changes_response *response)
@@ -285,8 +341,6 @@ static bool may_read_next(const struct changes_response *response)
  * failure. */
 static void read_keys(struct changes_response *response)
 {
-    struct change_source *source = response->source;
-
     if (response->is_starting_reads) {
         return; /* A read has ended at once. */
     }
@@ -294,15 +348,7 @@ static void read_keys(struct changes_response *response)
     while (may_read_next(response)) {
         uint32_t index = response->started_count++;
         response->good_count++;
-        struct op op = change_source_operation(source->env, OP_GET, response->keys[index].key);
-        op.is_local = true;
-        op.relay = response->origin;
-        if (response->epoch == source->env->replicas[response->partition].epoch) {
-            op.relay_reaches = response->reachable;
-        }
-        op.parent = response->pending.id;
-        op.omitted_size_min = CHANGE_VALUE_MAX + 1;
-        coordinator_start(source->coordinator, &op, (struct callback){on_key, response, index});
+        start_read(response, OP_GET, (struct callback){on_key, response, index});
     }
     response->is_starting_reads = false;
     if (response->ended_count < response->started_count) {
@@ -668,6 +714,7 @@ void change_source_on_request(struct change_source *source, uint16_t from,
         .stop_ns = end_of_phase_ns(env),
         .epoch = message->epoch,
         .reachable = request->reachable,
+        .wants_siblings = request->wants_siblings,
         .keys_max = MAX(1U, MIN(request->keys_max, (uint32_t)PAGE_KEYS_MAX)),
     };
     arena_init(&response->arena, 4096);

@@ -5,7 +5,7 @@
 #include "quorum/record/cursor.h"
 #include "quorum/record/op.h"
 
-/* A larger string is reported without its value. */
+/* A larger string is reported without its value, and larger siblings together without theirs. */
 enum { CHANGE_VALUE_MAX = 32 * 1024 };
 
 enum changes_action {
@@ -31,10 +31,16 @@ struct changes_query {
     bool is_confined;       /* The user may not use the consumers that others own. */
     bool sets_owner;        /* CREATE: the consumer belongs to the user. */
     bool skips_existing;    /* CREATE: the consumer wants only later changes. */
+    bool wants_siblings;    /* READ: report the values of all siblings. */
     uint32_t count;         /* READ: about the number of keys. */
     struct bytes extra_key; /* READ: the stored key of an internal record to report too. */
     const struct partition_cursor *cursors; /* Valid ones, of existing partitions. */
     uint32_t cursors_count;
+};
+
+struct changed_sibling {
+    int64_t expiry_ms; /* Unix ms; 0: never. */
+    struct bytes value;
 };
 
 /* The state of a key that has changed. */
@@ -44,6 +50,8 @@ struct changed_key {
     uint8_t type; /* An enum value_type. */
     int64_t expiry_ms;
     struct bytes value;
+    const struct changed_sibling *siblings; /* All of them, newest first, or none. */
+    uint32_t siblings_count;
 };
 
 /* What a READ has found in one partition, in the order of the fields. */

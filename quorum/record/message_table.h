@@ -318,6 +318,11 @@ FIELDS_OF(cursor_summary, true,
     FIELD_NUMBER(3, uint32_t, whole_count) /* The partitions that are being sent whole. */
     FIELD_NUMBER(4, uint64_t, age_ms)      /* Since the oldest of the cursors was renewed. */)
 
+/* One of the concurrent values of a key in the change stream. */
+FIELDS_OF(changed_sibling, true,
+    FIELD_NUMBER(1, int64_t, expiry_ms) /* Unix ms; 0: never. */
+    FIELD_BYTES(2, value, .max = CHANGE_VALUE_MAX))
+
 /* The state of a key in the change stream. */
 FIELDS_OF(changed_key, true,
     FIELD_BYTES(1, key, .min = 1, .is_valid = is_key)
@@ -326,7 +331,8 @@ FIELDS_OF(changed_key, true,
     FIELD_NUMBER(4, int64_t, expiry_ms)                          /* Unix ms; 0: never. */
     FIELD_NUMBER(5, bool, has_value) /* Only a small string has one. */
     FIELD_BYTES(6, value, .max = CHANGE_VALUE_MAX)
-    FIELD_NUMBER(7, bool, has_siblings) /* Release 2.0 does not set it. */)
+    FIELD_NUMBER(7, bool, has_siblings) /* Release 2.0 does not set it. */
+    FIELD_LIST(8, changed_sibling, siblings) /* On request, if they are small. Newest first. */)
 
 /* A record of one plain value, as the summary of a replica includes it. */
 STRUCT(record_digest, true,
@@ -883,7 +889,8 @@ MESSAGE(64, CHANGES, changes, NO_KEY, EPOCH_ANY,
     FIELD_BYTES(1, cursor, .min = 1) /* record/cursor.h has the encoding. */
     FIELD_NUMBER(2, uint32_t, keys_max)
     FIELD_BYTES(3, extra_key, .is_valid = is_key) /* An internal key that is reported too. */
-    FIELD_NUMBER(4, uint32_t, reachable) /* As in FORWARD, for the epoch in the header. */)
+    FIELD_NUMBER(4, uint32_t, reachable) /* As in FORWARD, for the epoch in the header. */
+    FIELD_NUMBER(5, bool, wants_siblings) /* Release 2.3 ignores it. */)
 
 /* A value that a later WRITE, FORWARD or TXN_PREPARE names. The receiver keeps it in memory. The
  * response is ACKS or REFUSE_BUSY. From feature level 2, like the next two messages. */

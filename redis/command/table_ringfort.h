@@ -43,7 +43,8 @@
     {"rf.changes|read", -3, {NEEDS_PEERS, EXCLUSIVE, NO_SLOWLOG, SERVING}, "noscript no_multi",
      "keyspace slow dangerous", 0, 0, 0, NULL, "", "2.0.0", "module",
      "Returns the current state of keys that have changed since the last acknowledgement.",
-     "consumer:string [COUNT=count:integer] [BLOCK=milliseconds:integer] [=siblings:SIBLINGS]",
+     "consumer:string [COUNT=count:integer] [BLOCK=milliseconds:integer] "
+     "[detail<=siblings:SIBLINGS|=withsiblings:WITHSIBLINGS>]",
      PATH_HANDLER, run_rf_changes_read, 0},
     {"rf.changes|verify", 4, {NEEDS_PEERS, EXCLUSIVE, SERVING}, "noscript no_multi",
      "keyspace slow dangerous", 0, 0, 0, NULL, "", "2.1.0", "module",

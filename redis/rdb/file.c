@@ -292,6 +292,83 @@ static void skip_value(struct rdb_file *file, struct rdb_record *record)
     }
 }
 
+/* ---- Siblings ---- */
+
+#define NOTE_SIBLINGS "ringfort-lacks-siblings"
+
+enum { SIBLINGS_FORMAT = 1 };
+
+bool rdb_sibling_next(struct reader *in, struct rdb_sibling *sibling)
+{
+    if (reader_left(in) == 0) {
+        return false;
+    }
+    uint64_t expiry_ms = reader_varint(in);
+    sibling->expiry_ms = (int64_t)MIN(expiry_ms, (uint64_t)INT64_MAX);
+    sibling->value = reader_bytes(in, (size_t)reader_varint(in));
+    return !in->failed;
+}
+
+void rdb_sibling_put(struct buf *list, struct rdb_sibling sibling)
+{
+    buf_put_varint(list, (uint64_t)sibling.expiry_ms);
+    buf_put_varint(list, sibling.value.size);
+    buf_put_bytes(list, sibling.value);
+}
+
+int64_t rdb_record_last_expiry_ms(const struct rdb_record *record)
+{
+    struct reader in = reader_of(record->siblings);
+    int64_t last_ms = record->expiry_ms;
+
+    for (struct rdb_sibling sibling; last_ms != 0 && rdb_sibling_next(&in, &sibling);) {
+        last_ms = sibling.expiry_ms == 0 ? 0 : MAX(last_ms, sibling.expiry_ms);
+    }
+    return last_ms;
+}
+
+void rdb_file_put_siblings(struct buf *out, struct bytes list)
+{
+    if (list.size == 0) {
+        rdb_file_put_note(out, NOTE_SIBLINGS);
+        return;
+    }
+    buf_put_u8(out, OPCODE_METADATA);
+    rdb_put_string(out, BYTES_LITERAL(NOTE_SIBLINGS));
+    rdb_put_length(out, 1 + list.size);
+    buf_put_u8(out, SIBLINGS_FORMAT);
+    buf_put_bytes(out, list);
+}
+
+/* A note that another program has compressed is in the arena, and does not last until its key. */
+static void read_siblings(struct rdb_file *file, struct bytes note, struct rdb_record *record)
+{
+    struct reader in = reader_of(note);
+    struct rdb_sibling sibling;
+
+    record->lacks_siblings = true;
+    if ((uintptr_t)note.data - (uintptr_t)file->bytes.data >= file->bytes.size ||
+        reader_u8(&in) != SIBLINGS_FORMAT) {
+        return;
+    }
+    record->siblings = (struct bytes){note.data + 1, note.size - 1};
+    while (rdb_sibling_next(&in, &sibling)) {
+    }
+    (void)rdb_require(&file->input, !in.failed);
+}
+
+/* Only a string that fits in a record can have siblings. */
+static void attach_siblings(struct rdb_record *record)
+{
+    record->is_causal = record->siblings.size > 0 && record->kind == RDB_RECORD_KEY &&
+                        record->type == VALUE_STRING && record->form == RDB_STRING_DECODED;
+    if (record->is_causal) {
+        record->lacks_siblings = false;
+    } else {
+        record->siblings = (struct bytes){NULL, 0};
+    }
+}
+
 /* ---- Items ---- */
 
 static void read_metadata(struct rdb_file *file, struct rdb_record *record)
@@ -300,7 +377,9 @@ static void read_metadata(struct rdb_file *file, struct rdb_record *record)
     struct bytes value = rdb_read_string(&file->input, &(struct rdb_text){0});
     int64_t database;
 
-    record->lacks_siblings |= bytes_equal(name, BYTES_LITERAL(RDB_NOTE_LACKS_SIBLINGS));
+    if (bytes_equal(name, BYTES_LITERAL(NOTE_SIBLINGS))) {
+        read_siblings(file, value, record);
+    }
     file->was_restoring |= bytes_equal(name, BYTES_LITERAL(RDB_NOTE_RESTORING));
     if (bytes_equal(name, BYTES_LITERAL("repl-stream-db")) && bytes_to_i64(value, &database) &&
         database >= 0) {
@@ -424,6 +503,7 @@ bool rdb_file_next(struct rdb_file *file, struct rdb_record *record)
         if (file->input.reader.failed) {
             describe_failure(file, record, offset);
         } else if (has_record) {
+            attach_siblings(record);
             return true;
         } else if (!is_setting) {
             *record = (struct rdb_record){0};

@@ -6,6 +6,13 @@
  *     template id | count | names of hash fields...
  *     key      type byte | name | body (object.h)
  *
+ * RDB has one value per key. The older siblings of a key are in a field of metadata before it,
+ * which Redis ignores. Release 2.3 takes that field to mean that they were left out, whatever its
+ * value is. The value "yes" still means that.
+ *
+ *     note     0x01 | siblings
+ *     siblings (expiry in ms varint | size varint | bytes)..., from the oldest to the newest
+ *
  * The reader is an iterator over the file's bytes, which are usually mapped from disk. It validates
  * each value, and keeps at most one string or compact sequence of it in memory. It can step over
  * module values and arrays, and returns them as unsupported. Pure. */
@@ -21,7 +28,6 @@ enum {
     RDB_FILE_PROGRESS_BYTES = 4 << 20, /* The distance between two calls of `on_progress`. */
 };
 
-#define RDB_NOTE_LACKS_SIBLINGS "ringfort-lacks-siblings" /* It concerns the next key. */
 #define RDB_NOTE_RESTORING "ringfort-restoring"
 
 enum rdb_record_kind {
@@ -51,8 +57,16 @@ struct rdb_record {
     enum rdb_string_form form;
     uint64_t elements_count; /* Of a collection. */
     uint64_t decoded_size;   /* The bytes in those elements, or in the string. */
-    bool lacks_siblings;     /* The key had more values in its source. */
+    bool is_causal;          /* A decoded string that RF.SET must write, after its `siblings`. */
+    struct bytes siblings;   /* The older ones, for rdb_sibling_next. */
+    bool lacks_siblings;     /* The key had further values in its source, which are not here. */
     const char *reason;      /* Why the record is unsupported. */
+};
+
+/* One of the concurrent values of a key. */
+struct rdb_sibling {
+    int64_t expiry_ms; /* Unix ms; 0: never. */
+    struct bytes value;
 };
 
 struct rdb_file {
@@ -87,6 +101,17 @@ MUST_CHECK bool rdb_file_check_crc(struct rdb_file *file);
 /* Return the number of bytes that have been read. */
 size_t rdb_file_offset(const struct rdb_file *file);
 
+/* Read the next of a list of siblings. Return false at its end, and if it is malformed, which sets
+ * `in->failed`. The value points into the list. */
+bool rdb_sibling_next(struct reader *in, struct rdb_sibling *sibling);
+/* Return the time in Unix ms at which the last value of a key expires, or 0 for never. */
+int64_t rdb_record_last_expiry_ms(const struct rdb_record *record);
+
+/* Append a sibling to a list, in which it is the newest. */
+void rdb_sibling_put(struct buf *list, struct rdb_sibling sibling);
+/* Append the list of the older siblings of the next key. An empty list says that they are missing.
+ */
+void rdb_file_put_siblings(struct buf *out, struct bytes list);
 /* Append the header of a file, which has RDB_FILE_HEADER_SIZE bytes. */
 void rdb_file_put_header(struct buf *out, enum rdb_dialect dialect);
 /* Append the item that selects the database of the following keys. */

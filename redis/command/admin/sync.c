@@ -118,7 +118,7 @@ static bool visit(void *context, struct bytes stored_key, const struct object *o
         rdb_file_put_database(&sync->item, item.key.database);
     }
     if (item.has_siblings) {
-        rdb_file_put_note(&sync->item, RDB_NOTE_LACKS_SIBLINGS);
+        rdb_file_put_siblings(&sync->item, item.siblings);
     }
     if (export_has_field_ttls(&item.value)) {
         sync->dialect = RDB_REDIS;

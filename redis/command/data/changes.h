@@ -15,8 +15,8 @@
  * subcommand fails with -NOPERM unless the user may see all strings of all databases, and if the
  * consumer belongs to another user and this one is no administrator. */
 enum run run_rf_changes_create(struct invocation *in);
-/* RF.CHANGES READ name [COUNT count] [BLOCK ms] [SIBLINGS]: reply with a token, the number of
- * partitions that may have more, and the entries. Errors: -NOCONSUMER. */
+/* RF.CHANGES READ name [COUNT count] [BLOCK ms] [SIBLINGS|WITHSIBLINGS]: reply with a token, the
+ * number of partitions that may have more, and the entries. Errors: -NOCONSUMER. */
 enum run run_rf_changes_read(struct invocation *in);
 /* RF.CHANGES ACK name token. Errors: -ERR for a token that was not issued to this consumer. */
 enum run run_rf_changes_ack(struct invocation *in);

@@ -12,8 +12,10 @@
 
 #include <math.h>
 #include <setjmp.h>
+#include <stdlib.h>
 
 enum { PART_SIZE = 2 << 20, ARENA_BLOCK_SIZE = 16 * 1024 };
+enum { SIBLING_OVERHEAD_MAX = 20 }; /* Two varints. */
 
 struct exporter {
     struct export_pages supplier;
@@ -308,16 +310,52 @@ bool export_is_marker(uint64_t database, struct bytes key)
     return database == 0 && bytes_equal(key, BYTES_LITERAL(RESTORE_MARKER_KEY));
 }
 
+static int compare_rank(const void *a, const void *b)
+{
+    return version_compare_rank(a, b);
+}
+
+/* Find the siblings of `item->value`. That stands for the newest of the live strings, because only
+ * it includes the key's counters. */
+static void find_siblings(const struct object *object, int64_t wall_ms, struct arena *arena,
+                          struct export_item *item)
+{
+    struct version *strings = ARENA_ARRAY(arena, struct version, object->versions_count);
+    uint32_t count = 0;
+    size_t size = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_VALUE && !version_is_head(version) &&
+            !version_is_gone(version, wall_ms)) {
+            item->is_causal |= (version->flags & VERSION_CAUSAL) != 0;
+            strings[count++] = *version;
+            size += version->payload.size + SIBLING_OVERHEAD_MAX;
+        }
+    }
+    item->has_siblings = object_has_siblings(object, &item->value, wall_ms);
+    if (!item->has_siblings || version_is_head(&item->value)) {
+        return;
+    }
+    struct buf list = arena_buf(arena, size);
+    qsort(strings, count, sizeof(*strings), compare_rank);
+    for (uint32_t i = 0; i + 1 < count; i++) {
+        rdb_sibling_put(&list, (struct rdb_sibling){strings[i].expiry_ms, strings[i].payload});
+    }
+    item->siblings = buf_bytes(&list);
+}
+
 enum export_kind export_decode(struct bytes stored_key, const struct object *object,
                                int64_t wall_ms, struct arena *arena, struct export_item *item)
 {
     struct key_parts *key = &item->key;
 
+    *item = (struct export_item){0};
     if (key_decode(stored_key, key) != OK ||
         !export_find_value(object, wall_ms, arena, &item->value)) {
         return EXPORT_NOTHING;
     }
-    item->has_siblings = object_has_siblings(object, &item->value, wall_ms);
+    find_siblings(object, wall_ms, arena, item);
     if (key->database >= QUORUM_DATABASES) {
         return catalog_is_code_record(key->database, key->user) ? EXPORT_LIBRARY : EXPORT_NOTHING;
     }

@@ -26,7 +26,10 @@ enum export_kind {
 struct export_item {
     struct key_parts key;
     struct version value; /* What clients see. */
-    bool has_siblings;    /* The key has older values too, which RDB cannot express. */
+    bool is_causal;       /* RF.SET has written one of the key's values. */
+    bool has_siblings;    /* The key has older values too. */
+    /* Those values, for rdb_file_put_siblings. A collection cannot carry them. */
+    struct bytes siblings;
 };
 
 /* Receives the body of an object in parts. False ends the conversion. */

@@ -209,7 +209,7 @@ def export_loads_in_redis(binary, cluster, expected):
     directory = os.path.join(cluster.root, "redis")
     os.mkdir(directory)
     status, output = exit_of([binary, "export", "-p", str(cluster[1].port), os.path.join(directory, "dump.rdb")], 120)
-    check(status == 3 and 'key "cart": only the newest sibling' in output and "exporting: 100%" in output, output)
+    check(status == 0 and 'key "cart": warning: Redis loads only' in output and "exporting: 100%" in output, output)
     os.symlink("dump.rdb", os.path.join(directory, "link"))
     check_fails([binary, "export", "-p", str(cluster[1].port), os.path.join(directory, "link")], "not a regular file")
     process, port = start_redis(directory)

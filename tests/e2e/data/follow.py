@@ -4,7 +4,6 @@ import base64
 import itertools
 import json
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -427,24 +426,8 @@ def consumers_that_are_too_far_behind_get_everything(source, target):
         follower.cut_over()
 
 
-def siblings_are_reported_until_they_are_merged(source, target):
-    write(
-        source[0], *(("RF.SET", key, value) for key in ("cart", "merged") for value in (1, 2)), ("RF.SET", "alone", 1)
-    )
-    for change in (("SET", "merged", 3), ("PING",)):
-        with Follower(source, target[0].port) as follower:
-            follower.wait_for("has caught up")
-            write(source[0], change)
-            follower.finish(3)
-        check_equal(
-            re.findall(r'key "(\w+)"', read_text(follower.log)), ["cart"], f"the keys in: {read_text(follower.log)}"
-        )
-    with Follower(source, target[0].port) as follower, target[0].connect() as client:
-        follower.wait_for("has caught up")
-        # A follower of version 2.0 would have left this entry. It must not prevent the cut-over below.
-        served(client, "SADD", *served(client, "KEYS", "ringfort:work-list:*"), "mmerged")
-        follower.finish(3)
-    write(source[0], ("SET", "cart", 3), ("SET", "ringfort:restore-in-progress", 1))
+def an_unfinished_restore_in_the_source_is_reported(source, target):
+    write(source[0], ("SET", "ringfort:restore-in-progress", 1))
     with Follower(source, target[0].port) as follower:
         follower.finish(3)
         follower.wait_for("has not finished")
@@ -676,7 +659,7 @@ def body():
                 a_flush_is_followed,
                 an_unfinished_scan_deletes_the_keys_that_the_source_lacks,
                 consumers_that_are_too_far_behind_get_everything,
-                siblings_are_reported_until_they_are_merged,
+                an_unfinished_restore_in_the_source_is_reported,
                 expiry_in_the_target_is_no_write,
                 an_emptied_target_gets_everything_again,
                 a_key_that_the_target_refuses_is_never_forgotten,
