@@ -175,6 +175,11 @@ static bool refuse_collection(struct coordinator *coordinator, struct request *r
 static void start_write(struct coordinator *coordinator, struct request *request,
                         const struct query_result *found)
 {
+    /* A write that returns the old value would show one sibling, and remove all. */
+    if (request->op.want_old && request->op.string_only && request->result.has_siblings) {
+        request_finish(coordinator, request, OUTCOME_SIBLINGS);
+        return;
+    }
     if (request->op.step == OP_STEP_QUERY) {
         put_describe(coordinator, request, found);
         request_finish(coordinator, request, OUTCOME_DONE);

@@ -235,7 +235,8 @@ FIELDS_OF(op_result, true,
     FIELD_NUMBER(26, bool, needs_write) /* The query phase has ended, and the write must follow. */
     FIELD_NUMBER(27, int64_t, access.used_ms) /* The last use of the key, in Unix ms. */
     FIELD_NUMBER(28, uint8_t, access.frequency)
-    FIELD_NUMBER(29, uint32_t, omitted_size, .max = OBJECT_SIZE_MAX) /* Of an omitted value. */)
+    FIELD_NUMBER(29, uint32_t, omitted_size, .max = OBJECT_SIZE_MAX) /* Of an omitted value. */
+    FIELD_NUMBER(30, bool, has_siblings) /* Release 2.3 does not set it. */)
 
 /* The identity of the value that a transaction has read. */
 FIELDS_OF(txn_stamp, true,

@@ -144,7 +144,7 @@ struct op_result {
     bool found;        /* GET, SET ... GET, DEL: a live value existed. */
     bool needs_write;  /* OP_STEP_QUERY: see `timestamp`, `context`, and for a flush `value`. */
     bool only_reads;   /* The operation, or this step of it, writes nothing. Not on the wire. */
-    bool has_siblings; /* GET: the key has further values. Not on the wire. */
+    bool has_siblings; /* GET: the key has further values. */
     uint8_t type;      /* The enum value_type of the value found. */
     uint16_t slot;
     uint16_t partition;

@@ -24,6 +24,7 @@ static struct applied apply(const struct call *call, const struct op_result *res
 {
     struct clients *clients = call->clients;
     const struct txn_value value = {.type = result->type,
+                                    .has_siblings = result->has_siblings,
                                     .omitted_size = result->omitted_size,
                                     .bytes = result->value,
                                     .expiry_ms = result->expiry_ms};

@@ -15,8 +15,7 @@ static const char *const ERRORS[OUTCOME_END] = {
         "ERR too many siblings: this key holds as many concurrent versions as siblings-max allows, "
         "or they would be too large together; read them with RF.GET and write with that context; "
         "nothing was written",
-    [OUTCOME_SIBLINGS] = "ERR this key holds several concurrent versions; read them with RF.GET "
-                         "and write one with that context first; nothing was written",
+    [OUTCOME_SIBLINGS] = ERROR_SIBLINGS,
     [OUTCOME_NOT_INTEGER] = "ERR value is not an integer or out of range",
     [OUTCOME_OVERFLOW] = "ERR increment or decrement would overflow",
     [OUTCOME_NOT_FLOAT] = "ERR value is not a valid float",

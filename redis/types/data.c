@@ -1,5 +1,6 @@
 #include "redis/types/data.h"
 
+#include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
@@ -613,6 +614,22 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
 struct data_key data_get(struct data_call *call, struct bytes name, unsigned access)
 {
     return data_get_in(call, call->context->database, name, access);
+}
+
+void data_note_contents(struct data_call *call, const struct data_key *key)
+{
+    if (key->value.has_siblings && call->context->view != NULL) {
+        txn_view_note_sibling_read(call->context->view,
+                                   encoded_key(call, key->database, key->name));
+    }
+}
+
+void data_refuse_siblings(struct data_call *call, const struct data_key *key)
+{
+    if (key->value.has_siblings && !MUTANT(one_sibling_copied)) {
+        txn_view_fail(data_view(call->context), OUTCOME_SIBLINGS);
+        data_suspend(call->context);
+    }
 }
 
 void data_prefetch(struct data_call *call, struct bytes name)

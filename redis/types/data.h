@@ -23,6 +23,9 @@ enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
 
 #define ERROR_SYNTAX "ERR syntax error"
 #define ERROR_NOT_INTEGER "ERR value is not an integer or out of range"
+#define ERROR_SIBLINGS                                                                             \
+    "ERR this key holds several concurrent versions; read them with RF.GET and write one with "    \
+    "that context first; nothing was written"
 #define ERROR_WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
 #define ERROR_OOM "OOM command not allowed when used memory > 'maxmemory'."
 /* What a client can do about txn-max-bytes. */
@@ -215,6 +218,11 @@ struct data_key data_get(struct data_call *call, struct bytes name, unsigned acc
  * The bytes stay valid until the command ends. */
 struct bytes data_get_range(struct data_call *call, const struct data_key *key,
                             struct txn_range range);
+/* Record that the command uses the contents of `key`. If the key has siblings, the transaction can
+ * then not delete it. */
+void data_note_contents(struct data_call *call, const struct data_key *key);
+/* Fail the transaction if `key` has siblings. For commands that make a copy of its value. */
+void data_refuse_siblings(struct data_call *call, const struct data_key *key);
 /* Write a key that was found, and of which only the expiry time has changed, to one that has not
  * passed. Its value may be omitted. */
 void data_put_expiry(struct data_call *call, const struct data_key *key);

@@ -142,6 +142,8 @@
     /* MSET. */                                                                                    \
     X(mset_partial_ok, 17, "MSET returns OK only if every key was written")                        \
     /* Causal writes and siblings. */                                                              \
+    X(one_sibling_copied, 4, "RENAME, COPY, MOVE and DUMP refuse a key with several siblings")     \
+    X(read_siblings_deleted, 4, "a transaction that has read one sibling cannot delete all")       \
     X(sibling_merge, 4, "causal siblings are kept whatever their timestamps")                      \
     X(context_not_bound, 4, "a context is valid only for the key that it was read from")           \
     X(context_unchecked, 4, "a context must have a valid MAC")                                     \

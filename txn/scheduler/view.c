@@ -489,14 +489,19 @@ static enum txn_get read_entry(struct txn_view *view, struct bytes key, uint32_t
     return found;
 }
 
+static struct txn_value value_in(const struct txn_record *record)
+{
+    return (struct txn_value){.type = record->type,
+                              .has_siblings = record->has_siblings,
+                              .omitted_size = record->omitted_size,
+                              .bytes = record->value,
+                              .expiry_ms = record->expiry_ms};
+}
+
 static struct txn_value value_of(const struct txn_view_entry *entry)
 {
-    const struct txn_record *base = entry->base;
-
-    ASSERT(entry->written ? entry->live : base->live);
-    return entry->written
-               ? *entry->value
-               : (struct txn_value){base->type, base->omitted_size, base->value, base->expiry_ms};
+    ASSERT(entry->written ? entry->live : entry->base->live);
+    return entry->written ? *entry->value : value_in(entry->base);
 }
 
 enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_value *value)
@@ -611,7 +616,7 @@ enum txn_get txn_view_lookup(struct txn_view *view, struct bytes key, struct txn
     const struct txn_record *base = entry->base;
     *lookup = (struct txn_lookup){
         .certainty = entry->certainty,
-        .value = {base->type, base->omitted_size, base->value, base->expiry_ms},
+        .value = value_in(base),
         .stamp = base->stamp,
     };
     return base->live ? TXN_GET_FOUND : TXN_GET_ABSENT;
@@ -748,11 +753,23 @@ bool txn_view_keep_value(struct txn_view *view, struct bytes key, int64_t expiry
     return true;
 }
 
+void txn_view_note_sibling_read(struct txn_view *view, struct bytes key)
+{
+    details_of(view, index_of(view, key))->sibling_read_by = view->program;
+}
+
 bool txn_view_delete(struct txn_view *view, struct bytes key)
 {
     uint32_t index = 0;
 
-    return use(view, key, &index) && delete_entry(view, index);
+    if (!use(view, key, &index)) {
+        return false;
+    }
+    if (txn_view_details(&view->entries[index])->sibling_read_by == view->program &&
+        !MUTANT(read_siblings_deleted)) {
+        return fail(view, OUTCOME_SIBLINGS);
+    }
+    return delete_entry(view, index);
 }
 
 bool txn_view_delete_absent(struct txn_view *view, struct bytes key, bool *was_expired)

@@ -24,7 +24,8 @@ struct txn_view;
 
 /* The value of a live key. */
 struct txn_value {
-    uint8_t type; /* enum value_type. */
+    uint8_t type;      /* enum value_type. */
+    bool has_siblings; /* The key has further values. A write ignores this field. */
     /* If not 0, the value has this size, and `bytes` is empty: see txn_view_get_range. It is a
      * separate string, or in a large view any string or a collection without pages and field TTLs.
      * A write ignores this field. */
@@ -109,7 +110,11 @@ bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_valu
 /* Set a key like txn_view_put, and reuse the memory of the program's previous txn_view_rewrite of
  * it. That value becomes invalid, and only growth counts toward the limit. */
 bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_value *value);
-/* Delete a key, which need not have been read. Return false if the transaction has failed. */
+/* Record that the program uses the contents of a value with `has_siblings`. It has not seen the
+ * other values, so it must not delete the key. */
+void txn_view_note_sibling_read(struct txn_view *view, struct bytes key);
+/* Delete a key, which need not have been read. Return false if the transaction has failed, as it
+ * does after txn_view_note_sibling_read. */
 bool txn_view_delete(struct txn_view *view, struct bytes key);
 /* Delete a key that txn_view_get has reported as absent. This writes nothing unless an expired
  * value is still stored, which sets `*was_expired`, or an unreachable replica may hold a value
@@ -238,6 +243,7 @@ struct txn_view_details {
     struct txn_range range;    /* The bytes of an omitted value that were requested last. */
     const uint8_t *range_data; /* NULL while they are being loaded. */
     uint32_t ranges_cost;      /* Of all requests for ranges, in bytes. */
+    uint32_t sibling_read_by;  /* The last program that called txn_view_note_sibling_read. */
 };
 
 /* The state of one key of a view. A script can name a million keys that do not exist, so an entry

@@ -46,6 +46,11 @@ void apply_dump(struct data_call *call)
         reply_null(call->reply);
         return;
     }
+    if (key.value.has_siblings && call->context->view == NULL) { /* No transaction can fail. */
+        reply_error(call->reply, ERROR_SIBLINGS);
+        return;
+    }
+    data_refuse_siblings(call, &key);
     const struct data_type *type = data_type_of(key.value.type);
     bool has_ttls = page_head_ttls(key.value.type, key.value.bytes).count > 0;
     enum rdb_dialect dialect = has_ttls ? RDB_VALKEY : RDB_COMMON;

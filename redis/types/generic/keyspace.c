@@ -81,6 +81,7 @@ void apply_rename(struct data_call *call)
     }
     bool renames = !bytes_equal(source.name, target.name) && !(only_new && old.found);
     if (renames) {
+        data_refuse_siblings(call, &source);
         collection_put_moved(call, &target);
         data_delete(call, &source);
         data_notify(call, NOTIFY_GENERIC, "rename_from", &source);
@@ -135,6 +136,7 @@ void apply_copy(struct data_call *call)
     const struct data_key old = get_both(call, DATA_LOOKUP, &source, &target);
     bool copies = source.found && (replace || !old.found);
     if (copies) {
+        data_refuse_siblings(call, &source);
         collection_put_copied(call, &source, &target);
         data_notify(call, NOTIFY_GENERIC, "copy_to", &target);
         data_notify_replaced(call, &old, source.value.type);
@@ -163,6 +165,7 @@ void apply_move(struct data_call *call)
     bool exists = get_both(call, 0, &source, &target).found;
     bool moves = source.found && !exists;
     if (moves) {
+        data_refuse_siblings(call, &source);
         collection_put_moved(call, &target);
         data_delete(call, &source);
         data_notify(call, NOTIFY_GENERIC, "move_from", &source);

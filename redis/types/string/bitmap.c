@@ -364,6 +364,7 @@ void apply_bitop(struct data_call *call)
         if (!string_value_open(call, call->argv[3 + i], DATA_LOOKUP, &source->string)) {
             return;
         }
+        data_refuse_siblings(call, &source->string.key);
         source->extents = string_value_iterate(&source->string, 0, source->string.size);
         source->next = (struct extent){0};
         size = MAX(size, source->string.size);

@@ -30,6 +30,9 @@ static bool read_header(struct data_call *call, struct bytes name, unsigned acce
     if (!string_value_open(call, name, access, &string)) {
         return false;
     }
+    if (call->command->apply == apply_pfmerge) {
+        data_refuse_siblings(call, &string.key);
+    }
     out->key = string.key;
     out->key.value.type = VALUE_STRING;
     out->key.value.bytes = string_value_bytes(&string, TOO_LONG);

@@ -16,6 +16,8 @@ import sys
 
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
+    "one_sibling_copied": "causal/no_command_drops_a_sibling",
+    "read_siblings_deleted": "causal/no_command_drops_a_sibling",
     "log_hold_ignored": "a_cursor_holds_the_log",
     "page_mismatch_trusted": "a_page_that_still_differs_is_validated",
     "changes_gap_ignored": "an_ended_hold_resets_the_consumer",
