@@ -491,6 +491,9 @@ uint64_t options_number(const struct options *options, unsigned index)
     const struct option *option = &OPTIONS[index];
     const void *field = (const char *)options + option->offset;
 
+    if (option->kind == KIND_SWITCH) {
+        return *(const bool *)field;
+    }
     ASSERT(option->kind == KIND_NUMBER || option->kind == KIND_SIZE);
     return option->kind == KIND_SIZE ? *(const uint64_t *)field : *(const uint32_t *)field;
 }

@@ -173,7 +173,7 @@ unsigned options_index(const char *key);
 enum option_setting options_setting(unsigned index);
 /* Return the category of option number `index`, which must exist. */
 enum option_category options_category(unsigned index);
-/* Return the value of option number `index`, which must be a number or a size. */
+/* Return the value of option number `index`, which must be a number, a size or a switch. */
 uint64_t options_number(const struct options *options, unsigned index);
 /* Return the name of option number `index`, or NULL past the last option. */
 const char *options_key(unsigned index);

@@ -18,19 +18,15 @@ been compared with another at equal version vectors, and rebuilt if necessary:
   - It is not a source for partition transfer, because its version vector would imply deletions. Anti-entropy takes
     no dot of the key from it, unless it holds one plain version, and the new dots are of that actor and not later.
 
-A replica may answer a GET from the digest of the key's slot, without reading its record. The digest is a sum that each
-write updates, so it still includes what the disk has lost. The coordinator offers its digest only for a single plain
-value that it has just read from its disk. Such a read does not notice a loss at the other replica, but is correct.
-
 A disk can also return any earlier state of the record, even after its tombstone was collected. The holder of a version
 can therefore be the one that is wrong:
   - A holder that has lost a later version of the denier refutes nothing. That settles most cases without a third replica.
   - Otherwise a refuted denial is disputed. The coordinator awaits all replicas, and the majority decides. An outvoted
     sum is left out of the result, but stays stored until the scrub has decided.
   - Anti-entropy leaves a key to another replica if the sender's record accounts for fewer writes than its log.
-A GET by digest at that replica may return an earlier plain value, and is left out of the history. No other operation may
-be affected, including the next GET that finds the record cached.
+No operation may be affected.
 
+The digest of a slot is a sum that each write updates, so it still includes what the disk has lost.
 A replica may apply a SET without reading its record. The write describes the plain value that it replaces, and carries
 the coordinator's digest. A replica with that digest, and without residual dots, takes the description for its record.
 The coordinator sends it only if a second replica has reported both the same record and the same digest. One of the two
@@ -43,8 +39,7 @@ version vectors differ. Messages are late or lost. One record is lost: at any ti
 once all replicas have it. The history must be linearizable, and the intact replicas must converge.
 
 Mutants: gone (every denial counts), asked_once (doubtful denials count), held_explains (any held version explains a
-denial), later_proves (refuted without comparing vectors), state_believed, digest_not_compared,
-digest_for_absent, digest_for_counters, digest_for_writes, digest_when_cached (the rules for digests); with the
+denial), later_proves (refuted without comparing vectors), state_believed; with the
 scrub: unnoticed, lost_counts, plain_value_trusted, lost_is_joined, dots_believed, content_alone (compared at unequal
 vectors); with an earlier state: earlier_sum_explains, dispute_not_settled, outdated_holder_believed,
 outdated_sender_believed; for a write without a read: write_digest_not_compared, write_digest_unconfirmed,
@@ -100,10 +95,6 @@ class Response:
         self.store, self.clock, self.residual = dict(r.store.get(KEY, {})), set(r.clock), set(r.residual.get(KEY, ()))
         self.unsure = may_lack(r, self.store) and "lost_counts" not in MUTANTS
         self.digest = not r.lost and digest(r)
-
-    def confirm(self, store):
-        """Turn this into an answer from the digest, which reports the coordinator's versions and no version vector."""
-        self.store, self.clock, self.residual, self.unsure = store, set(), set(), False
 
     def denies(self, d):
         return d not in self.store and (d in self.clock or d in self.residual)
@@ -201,11 +192,6 @@ def describes_record(c, answers):
     )
 
 
-def offers_digest(kind, store, from_disk):
-    fits = is_one_plain_value(store) or ("digest_for_counters" if store else "digest_for_absent") in MUTANTS
-    return fits and (kind == "get" or "digest_for_writes" in MUTANTS) and (from_disk or "digest_when_cached" in MUTANTS)
-
-
 class Sim:
     def __init__(self, seed, noticed=None):
         self.rnd = random.Random(seed)
@@ -242,18 +228,6 @@ class Sim:
     def ask(self, o, c, tried):
         """Run the query phase: wait for R responses, excluding doubtful replicas."""
         answers, state = {}, dict(over=False, out=set())
-        own, from_disk = dict(self.reps[c].store.get(KEY, {})), self.caching.random() < 0.5
-        offered = not self.reps[c].lost and offers_digest(o["kind"], own, from_disk) and digest(self.reps[c])
-        reverted = self.reverts and any(self.reps[c].drift.values())
-
-        def respond(n):
-            r, a = self.reps[n], Response(self.reps[n])
-            if offered and not r.lost and (digest(r) == offered or "digest_not_compared" in MUTANTS):
-                a.confirm(own)
-                # Excuse: A `GET` that is confirmed by digests may return an earlier value to which the coordinator's
-                # disk has reverted (guarantee 6).
-                o["excused"] = reverted and from_disk and o["kind"] == "get"
-            return a
 
         def look():
             if state["over"] or len(set(answers) - state["out"]) + 1 < R:
@@ -284,7 +258,7 @@ class Sim:
             if n != c:
 
                 def deliver(n=n):
-                    a = respond(n)
+                    a = Response(self.reps[n])
                     self.send(lambda: on_response(n, a))
 
                 self.send(deliver)
@@ -537,7 +511,6 @@ class Sim:
                 for b in intact:
                     if a is not b:
                         self.exchange(a, b)
-        self.hist = [o for o in self.hist if not o.get("excused")]
         shown = [show(r.store.get(KEY, {})) for r in intact]
         if any(x != shown[0] for x in shown):
             return "not converged: %r" % [r.store.get(KEY) for r in intact]
@@ -659,11 +632,6 @@ DETECTED = {
     "lost_is_joined": True,
     "dots_believed": True,
     "content_alone": True,
-    "digest_not_compared": False,
-    "digest_for_absent": False,
-    "digest_for_counters": False,
-    "digest_for_writes": False,
-    "digest_when_cached": False,
     "earlier_sum_explains": False,
     "dispute_not_settled": False,
     "outdated_holder_believed": False,

@@ -333,7 +333,7 @@ static void on_head_got(void *context, uint64_t token, const void *answer)
 static void get_head(struct page_reclaim *reclaim)
 {
     const struct op op = {.kind = OP_GET,
-                          .no_digest = true,
+                          .compares = true,
                           .omitted_size_min = 1,
                           .timeout_ms = TIMEOUT_MS,
                           .key = reclaim->head_key};

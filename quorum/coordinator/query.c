@@ -7,7 +7,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
-#include "quorum/replica/digest_read.h"
+#include "quorum/replica/digest_write.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/locks.h"
@@ -80,7 +80,7 @@ static bool needs_confirmation(struct coordinator *coordinator, const struct req
 {
     const struct round *round = &request->round;
 
-    return (local->versions_count == 0 || request->op.no_digest) &&
+    return (local->versions_count == 0 || request->op.compares) &&
            tally_is_met(round->r, round_self_bit(round)) && request_wants_payloads(request) &&
            !key_is_range_tombstone(request->op.key) && !request_queries_all(request) &&
            !health_is_unverified(coordinator->health, request->partition) &&
@@ -219,8 +219,6 @@ void query_start(struct coordinator *coordinator, struct request *request,
         .want_vector = request->op.kind == OP_RESOLVE_ORPHANS,
         .want_digest = local->from_disk && request->op.kind == OP_SET &&
                        digest_write_is_possible(coordinator->store, object),
-        .may_use_digest = request->op.kind == OP_GET && !request->op.no_digest &&
-                          (local->from_disk || MUTANT(digest_repeated)),
     };
 
     ASSERT(request->state == REQUEST_LOADING);

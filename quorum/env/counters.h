@@ -98,8 +98,6 @@
     STORED(replica_reads, COUNTER, RINGFORT, NULL, "Read requests from peers.") \
     STORED(replica_reads_matching, COUNTER, RINGFORT, NULL, \
         "Read requests from peers that found no difference.") \
-    STORED(replica_reads_by_digest, COUNTER, RINGFORT, "ringfort_digest_reads_total", \
-        "Read requests from peers that were answered from a slot digest, without a disk read.") \
     FAMILY(HISTOGRAM, "ringfort_peer_round_trip_seconds", \
         "Round trips of heartbeats, and of a sample of the read requests, replicated writes and " \
         "forwarded operations. A write includes the peer's fsync.") \

@@ -180,7 +180,7 @@ FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(14, bool, is_float)
     FIELD_NUMBER(16, bool, restores)
     FIELD_LIST(17, seen_dot, context)
-    FIELD_NUMBER(18, bool, no_digest) /* Every queried replica must read its record. */
+    FIELD_NUMBER(18, bool, compares) /* A read compares two records, even if R is 1. */
     FIELD_NUMBER(19, bool, wants_state)
     FIELD_NUMBER(20, bool, removes) /* An edit that is admitted like a delete. */
     /* 0 the whole operation, 1 only its query phase, 2 only its write phase. */
@@ -340,7 +340,7 @@ STRUCT(record_digest, true,
     FIELD_NUMBER(1, uint64_t, slot)     /* The digest of the key's slot. */
     FIELD_NUMBER(2, uint64_t, checksum) /* The record's part of that digest. */)
 
-/* The record that a write replaces (replica/digest_read.h). */
+/* The record that a write replaces (replica/digest_write.h). */
 STRUCT(message_previous, it->version.payload_absent && it->digest.slot != 0,
     FIELD_STRUCT(1, version, version, .min = 1)
     FIELD_STRUCT(2, record_digest, digest, .min = 1))
@@ -364,9 +364,7 @@ MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
     FIELD_NUMBER(2, uint64_t, wall_ms)   /* The sender's wall clock, in Unix ms. */
     FIELD_NUMBER(3, bool, want_payloads) /* Include the values of the other versions. */
     FIELD_NUMBER(4, bool, want_vector)   /* Include the dot set even if nothing differs. */
-    /* The digest of the key's slot at the coordinator; 0: none. A replica with the same digest may
-     * report no difference without reading its record. */
-    FIELD_NUMBER(5, uint64_t, digest)
+    FIELD_NUMBER(5, uint64_t, digest)    /* Ignored. Only releases up to 2.3 send it. */
     /* 0 wait for exclusive locks, 1 refuse if a write would wait in vain, 2 neither. */
     FIELD_NUMBER(6, enum read_locks, locks, .max = READ_IGNORES_LOCKS)
     FIELD_NUMBER(7, bool, want_digest)   /* Include the digest of the record. */)

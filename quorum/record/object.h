@@ -94,7 +94,7 @@ struct object {
     struct dot *residual; /* Sorted. Replaced dots whose own write has not arrived yet. */
     uint32_t residual_count, residual_capacity;
     /* Valid only in the description of a record, whose single version has no payload
-     * (replica/digest_read.h): the record's part of the digest of its slot. */
+     * (replica/digest_write.h): the record's part of the digest of its slot. */
     uint64_t checksum;
 };
 

@@ -63,7 +63,7 @@ struct op {
     uint8_t ttl_flags; /* OP_EXPIRE: flags of enum ttl_flag. */
     bool is_float;     /* OP_INCREMENT: the command is INCRBYFLOAT. */
     bool restores;     /* OP_CAUSAL_SET: allow as many siblings as concurrent writes can leave. */
-    bool no_digest;    /* OP_GET: every queried replica reads its record (replica/digest_read.h). */
+    bool compares;     /* OP_GET: a second replica is asked even if R is 1. */
     bool wants_state;  /* A read: the result carries `state`. */
     bool removes;      /* OP_EDIT: the command only removes, so it may use the disk's reserve. */
     bool compacts;     /* OP_DELETE_EXPIRED: the key has a convergent collection. */

@@ -11,7 +11,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/replica/ack.h"
-#include "quorum/replica/digest_read.h"
+#include "quorum/replica/digest_write.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -184,24 +184,6 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
     env->stats.replica_reads_matching +=
         response.read_response.statuses.size == 0 && response.read_response.versions_count == 0;
     send_when_durable(replica->commit, from, &response, sequence);
-}
-
-/* Report no difference, because the slot digests are equal. */
-static void on_read_by_digest(struct replica *replica, uint16_t from, const struct message *read)
-{
-    struct env *env = replica->env;
-    struct message response = {
-        .type = MESSAGE_READ_RESPONSE,
-        .partition = read->partition,
-        .request = read->request,
-        .read_number = read->read_number,
-        .read_response.wall_ms = wall_clock_reported_ms(env),
-    };
-
-    env->stats.replica_reads++;
-    env->stats.replica_reads_matching++;
-    env->stats.replica_reads_by_digest++;
-    send_message(env, from, &response);
 }
 
 /* Apply a write that has absorbed earlier hints (hint_store.h), by merging it like another
@@ -482,11 +464,6 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         return;
     }
     if (message->type == MESSAGE_READ && meets_locks(replica, from, message)) {
-        return;
-    }
-    if (message->type == MESSAGE_READ && !locks_have(replica->locks, message->key, LOCKS_ALL) &&
-        digest_read_confirms(replica->store, message)) {
-        on_read_by_digest(replica, from, message);
         return;
     }
     if (message->type == MESSAGE_WRITE && digest_write_accepts(replica->store, message, &object)) {

@@ -1,7 +1,7 @@
 #include "quorum/round/messages.h"
 
 #include "quorum/env/env.h"
-#include "quorum/replica/digest_read.h"
+#include "quorum/replica/digest_write.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
 

@@ -12,7 +12,6 @@
 #include "quorum/env/upload.h"
 #include "quorum/record/page.h"
 #include "quorum/replica/actor_fence.h"
-#include "quorum/replica/digest_read.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/round/quorum_sizes.h"
@@ -272,7 +271,6 @@ static void send_read(struct round *round, unsigned replica)
         .read.wall_ms = wall_clock_reported_ms(env),
         .read.want_vector = round->query.want_vector,
         .read.want_digest = round->query.want_digest,
-        .read.digest = round->digest,
         .read.locks = round->query.locks,
     };
     latency_sent(&env->members[member].latencies[LATENCY_READ], message.request, env->now.ns);
@@ -723,7 +721,6 @@ static void prepare_arbitration(struct round *round)
     round->need = tally_max(round->need, all);
     round->preferred_until_ns = now_ns / 2 + MAX(now_ns, round->pending.deadline_ns) / 2;
     round->query.want_vector = true;
-    round->digest = 0;
 }
 
 static bool start_query(struct round *round, const struct object *local,
@@ -732,10 +729,6 @@ static bool start_query(struct round *round, const struct object *local,
     uint64_t now_ns = round->rounds->env->now.ns;
 
     responses_begin(&round->responses, round->options.arena, local, round->replicas_count);
-    round->digest = 0;
-    if (query->may_use_digest) {
-        round->digest = digest_read_offer(&round->rounds->layer->store, round->options.key, local);
-    }
     round->query = *query;
     if (round->responses.read_number != 0) {
         round->query.want_vector = true; /* Only the owner's first query risks a second round. */
@@ -1105,7 +1098,6 @@ bool round_ask_unreported(struct round *round, const struct merged *merged)
     uint32_t again = responses_forget_incomplete(&round->responses, round->self) &
                      (round->counted | round->sent);
     responses_list_dots(&round->responses, merged->held, merged->held_count);
-    round->digest = 0;
     round->query.want_vector = true;
     round->counted &= ~again;
     round->failed &= ~again;

@@ -112,11 +112,10 @@ struct round_query {
     struct tally need;
     struct tally preferred; /* A larger quorum, which is awaited for a short time; may be zero. */
     enum read_locks locks;
-    bool all;            /* All ready replicas are asked and awaited, however few they are. */
-    bool want_payloads;  /* Responses carry values, and not only dots and timestamps. */
-    bool want_vector;    /* Responses carry the replica's dot set, and are complete. */
-    bool want_digest;    /* Responses carry the digest of the record, for round_describe. */
-    bool may_use_digest; /* Replicas may skip their disk read (replica/digest_read.h). */
+    bool all;           /* All ready replicas are asked and awaited, however few they are. */
+    bool want_payloads; /* Responses carry values, and not only dots and timestamps. */
+    bool want_vector;   /* Responses carry the replica's dot set, and are complete. */
+    bool want_digest;   /* Responses carry the digest of the record, for round_describe. */
 };
 
 struct round_write {
@@ -180,8 +179,6 @@ struct round {
     bool arbitrates; /* Responses have disputed a version (merge.h), so all replicas are awaited. */
     uint64_t timed_ns; /* When the first read requests were sent; 0 once others followed. */
     struct responses responses;
-    uint64_t
-        digest; /* The slot digest at the time when this node held `responses.dots`; 0: none. */
     uint16_t blocking_partition; /* Of the last REFUSE_BLOCKED. */
 
     struct round_write write;

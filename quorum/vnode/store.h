@@ -143,7 +143,7 @@ void store_for_each_loading(const struct store *store,
                             void (*visit)(void *context, struct bytes key), void *context);
 /* Write `object` to the cache and the open batch; an empty object deletes the record. `before` is
  * the object as it was loaded. If store_may_bypass_cache holds, it can also be the description of a
- * string (replica/digest_read.h). The call updates checksums and counts, notifies observers, and
+ * string (replica/digest_write.h). The call updates checksums and counts, notifies observers, and
  * may remove implied tombstones from `object`. */
 void store_save(struct store *store, struct bytes key, struct object *object,
                 const struct object *before);

@@ -31,7 +31,7 @@ enum { VNODE_OBSERVERS_MAX = 24 };
 struct vnode_observer {
     void *context;
     /* A record is about to be saved. The cache does not have the new value yet. A string in
-     * `before` may lack its payload (replica/digest_read.h). */
+     * `before` may lack its payload (replica/digest_write.h). */
     void (*on_change)(void *context, struct bytes key, const struct object *before,
                       const struct object *after);
     /* The scrub has read an intact record. It may have changed since. */

@@ -350,9 +350,7 @@
     X(outdated_sender_believed, 6, "anti-entropy asks another replica about a doubtful key")       \
     X(silent_loss_not_repaired, 6, "a silent loss that a read detects starts a comparison")        \
     X(not_found_unconfirmed, 6, "with R = 1, a second replica confirms that a key is missing")     \
-    X(digest_not_compared, 2, "a replica skips its disk read only if the slot digests are equal")  \
     X(unsynced_copy_read, 1, "only a committed version is read before its sync")                   \
-    X(digest_unsynced, 1, "a slot digest confirms only what is durable")                           \
     X(undo_ignores_vectors, 5, "an undo omits a version that another replica had seen replaced")   \
     X(undo_ignores_overtaking, 5, "an undo reports what an overtaken copy may have lost")          \
     X(pull_drops_tombstone, 5, "a tombstone stays while a pull lists the writes that it deletes")  \
@@ -382,9 +380,6 @@
     X(kept_value_is_any, 3, "a change of the TTL keeps the value that was read")                   \
     X(kept_value_not_copied, 3, "a kept value is logged when it leaves its record")                \
     X(kept_value_not_recovered, 3, "a restart restores the kept values from the log")              \
-    X(digest_ignores_flush, 5, "a slot digest confirms nothing under a range tombstone")           \
-    X(digest_for_any_record, 6, "a slot digest confirms only a single plain value")                \
-    X(digest_repeated, 6, "a read of a cached record has the replicas compare records")            \
     X(write_digest_not_compared, 6, "a write skips its read only if the slot digests are equal")   \
     X(write_digest_unconfirmed, 6, "a write describes a record only if two digests agree")         \
     X(siblings_not_listed, 6, "a causal write lists the siblings that it leaves in place")         \

@@ -156,9 +156,9 @@ def each_deployment_starts_a_node(machine):
 
 
 def a_retired_option_causes_a_warning(machine):
-    with machine.running("retired", "background-min-rate = 5000\ngossip-health-max = 8") as log:
+    with machine.running("retired", "digest-reads = yes\nbackground-min-rate = 5000\ngossip-health-max = 8") as log:
         retired = re.findall(r"the option (\S+) is retired", log)
-        check_equal(retired, ["background-min-rate", "gossip-health-max"], "the warnings")
+        check_equal(retired, ["digest-reads", "background-min-rate", "gossip-health-max"], "the warnings")
 
 
 def an_upgraded_node_leaves_its_neighbours_port_alone(machine):

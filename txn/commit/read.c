@@ -322,7 +322,7 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
     }
     bool has_same_replicas = message->epoch == env->replicas[message->partition].epoch;
     const struct op op = {.kind = OP_GET,
-                          .no_digest = true,
+                          .compares = true,
                           .omitted_size_min = 1,
                           .relay = from,
                           .relay_reaches = has_same_replicas ? message->txn_read.reachable : 0,
@@ -413,7 +413,7 @@ void txn_read_repair(struct txn_protocol *protocol, struct bytes key)
     const struct env *env = protocol->env;
     uint64_t bit = 1ULL << hash_seeded(key, env->options.hash_seed) % 64;
     const struct op op = {.kind = OP_GET,
-                          .no_digest = true,
+                          .compares = true,
                           .omitted_size_min = 1,
                           .timeout_ms = env->config->request_timeout_ms,
                           .key = key};

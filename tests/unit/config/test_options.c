@@ -254,7 +254,7 @@ TEST(every_key_has_its_default)
         {"partitions", "1024"},
         {"consistency", "linearizable"},
         {"sloppy-quorum", "no"},
-        {"digest-reads", "yes"},
+        {"digest-reads", "no"},
         {"sync", "always"},
         {"wal-zero-fill", "yes"},
         {"sentinel-listen", "off"},

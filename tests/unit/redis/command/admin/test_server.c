@@ -77,9 +77,10 @@ END_TEST
 TEST(main_options_are_listed_first_and_internal_ones_last)
 {
     static const char *const IN_ORDER[] = {
-        "## Main options",     "| `secret-file` |",          "## Eviction",
-        "| `maxmemory` |",     "## Options of one database", "| `db.0.r` |",
-        "## Internal options", "| `digest-reads` |",         "## Ignored Redis settings",
+        "## Main options",           "| `secret-file` |",          "## Eviction",
+        "| `maxmemory` |",           "## Options of one database", "| `db.0.r` |",
+        "## Internal options",       "## Retired options",         "| `digest-reads` |",
+        "## Ignored Redis settings",
     };
     struct buf text;
 

@@ -1,6 +1,5 @@
-/* quorum/replica/digest_read.c - lets a replica answer a query, or apply a write, from the digest
- * of the key's slot, without reading its disk. */
-#include "quorum/replica/digest_read.h"
+/* quorum/replica/digest_write.c - lets a replica apply a write without reading its record. */
+#include "quorum/replica/digest_write.h"
 
 #include "base/mutant.h"
 #include "quorum/env/env.h"
@@ -19,46 +18,21 @@ static uint64_t usable_digest(const struct store *store, struct bytes key)
 {
     uint64_t arrived;
 
-    if (!store->env->config->digest_reads ||
-        !health_is_sound(store->health, partition_of_key(store->env, key)) ||
-        (range_tombstone_covers(store->vnodes, key, &arrived) && !MUTANT(digest_ignores_flush))) {
+    if (!health_is_sound(store->health, partition_of_key(store->env, key)) ||
+        range_tombstone_covers(store->vnodes, key, &arrived)) {
         return 0;
     }
-    return summary_durable_digest(store->summary, key_slot(key));
+    return summary_values_digest(store->summary, key_slot(key));
 }
 
 /* No tombstone can stay beside a plain value: one of the two outranks the other. The digest can
- * therefore omit tombstones, which the replicas collect at different times. */
-static bool is_one_plain_value(const struct object *object)
-{
-    return object->versions_count == 1 && object->versions[0].kind == VERSION_VALUE &&
-           (object->versions[0].flags & VERSION_CAUSAL) == 0;
-}
-
-uint64_t digest_read_offer(const struct store *store, struct bytes key, const struct object *local)
-{
-    return is_one_plain_value(local) || MUTANT(digest_for_any_record) ? usable_digest(store, key)
-                                                                      : 0;
-}
-
-bool digest_read_confirms(struct store *store, const struct message *read)
-{
-    struct object cached;
-    uint64_t sequence;
-
-    ASSERT(read->type == MESSAGE_READ);
-    return read->read.digest != 0 &&
-           (read->read.digest == usable_digest(store, read->key) || MUTANT(digest_not_compared)) &&
-           !store_peek_for(store, read->key, LOAD_METADATA, &cached, &sequence);
-}
-
-/* -- Writes. */
-
-/* The payload of any other type can name pages or TTLs, which the write must release. The allowed
- * flags concern only the rank. */
+ * therefore omit tombstones, which the replicas collect at different times. The payload of any
+ * other type can name pages or TTLs, which the write must release. The allowed flags concern only
+ * the rank. */
 static bool is_one_plain_string(const struct object *object)
 {
-    return is_one_plain_value(object) && object->versions[0].type == VALUE_STRING &&
+    return object->versions_count == 1 && object->versions[0].kind == VERSION_VALUE &&
+           object->versions[0].type == VALUE_STRING &&
            (object->versions[0].flags & ~(VERSION_HAS_ORIGIN | VERSION_TRANSACTIONAL)) == 0;
 }
 
@@ -66,8 +40,8 @@ bool digest_write_is_possible(const struct store *store, const struct object *lo
 {
     const struct quorum_io *io = &store->env->options.io;
 
-    return store->env->config->digest_reads && is_one_plain_string(local) &&
-           io->feature_level != NULL && io->feature_level(io->context) >= FEATURE_LEVEL_2_1;
+    return is_one_plain_string(local) && io->feature_level != NULL &&
+           io->feature_level(io->context) >= FEATURE_LEVEL_2_1;
 }
 
 const struct record_digest *digest_write_report(const struct store *store, struct bytes key,

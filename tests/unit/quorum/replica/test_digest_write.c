@@ -1,5 +1,5 @@
-/* tests/unit/quorum/replica/test_digest_read.c - writes that describe the record they replace. */
-#include "quorum/replica/digest_read.h"
+/* tests/unit/quorum/replica/test_digest_write.c - writes that describe the record they replace. */
+#include "quorum/replica/digest_write.h"
 
 #include "quorum/replica/replica.h"
 #include "ring/membership/feature_level.h"
@@ -8,7 +8,6 @@
 
 static struct fixture fixture;
 static struct store *const store = &fixture.layer.store;
-static struct options config;
 static struct version old, new;
 static struct object stored;
 static struct message_previous previous;
@@ -25,9 +24,6 @@ static uint8_t adopted_level(void *context)
 static void begin(struct dot *residual)
 {
     fixture_init(&fixture, (struct dispatcher){0});
-    config = *fixture.env.config;
-    config.digest_reads = true;
-    fixture.env.config = &config;
     fixture.env.options.io.feature_level = adopted_level;
     old = peer_write(2, "a longer value");
     old.expiry_ms = fixture.env.now.wall_ms + 60000;
