@@ -244,6 +244,22 @@ bool keyspace_partition_served(const struct keyspace *keyspace, uint16_t partiti
     return vnode_is_served(&keyspace->vnode.vnodes, partition);
 }
 
+unsigned keyspace_partition_writers(const struct keyspace *keyspace, uint16_t partition,
+                                    bool sloppy)
+{
+    const struct env *env = &keyspace->env;
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    unsigned count = vnode_ready_count(&keyspace->vnode.vnodes, partition);
+
+    if (!sloppy || count == 0) {
+        return count;
+    }
+    for (unsigned i = 0; i < sets->fallbacks_count; i++) {
+        count += member_is_live(env, sets->fallbacks[i]);
+    }
+    return count;
+}
+
 unsigned keyspace_partition_local_count(const struct keyspace *keyspace, uint16_t partition)
 {
     const struct replica_list *list = &keyspace->env.replicas[partition];

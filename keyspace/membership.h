@@ -102,6 +102,10 @@ void keyspace_effective(const struct keyspace *keyspace, uint8_t *n, uint8_t *r,
 bool keyspace_partition_reachable(const struct keyspace *keyspace, uint16_t partition);
 /* Return true if the partition is reachable, or has a regional quorum that some database uses. */
 bool keyspace_partition_served(const struct keyspace *keyspace, uint16_t partition);
+/* Return how many members could acknowledge a write to a partition now: its live replicas and, for
+ * a `sloppy` write that one of those can coordinate, the live fallbacks in place of the others. */
+unsigned keyspace_partition_writers(const struct keyspace *keyspace, uint16_t partition,
+                                    bool sloppy);
 /* Return the number of a partition's complete replicas in this node's region. */
 unsigned keyspace_partition_local_count(const struct keyspace *keyspace, uint16_t partition);
 /* Return true if this node is a replica of a partition and has not caught up

@@ -250,6 +250,33 @@ static const char *not_ready_reason(const struct view_cache *cache)
 
 /* -- The snapshot. */
 
+static void count_writers(struct view_cache *cache, uint16_t partition)
+{
+    const struct keyspace *keyspace = cache->env->keyspace;
+    unsigned strict = keyspace_partition_writers(keyspace, partition, false /* sloppy */);
+    unsigned sloppy = keyspace_partition_writers(keyspace, partition, true /* sloppy */);
+
+    cache->strict_writers_max = MAX(cache->strict_writers_max, strict);
+    cache->sloppy_writers_max = MAX(cache->sloppy_writers_max, sloppy);
+}
+
+static uint16_t writable_databases(const struct view_cache *cache)
+{
+    const struct options *options = &cache->env->options;
+    unsigned mask = 0;
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        unsigned w = options->databases[i].w != 0 ? options->databases[i].w : options->w;
+        unsigned writers = options_database_sloppy(options, i) ? cache->sloppy_writers_max
+                                                               : cache->strict_writers_max;
+        if (options_is_quorum_database(options, i) && !options_database_regional(options, i) &&
+            writers >= w) {
+            mask |= 1U << i;
+        }
+    }
+    return (uint16_t)mask;
+}
+
 static void fill_partitions(struct view_cache *cache)
 {
     struct keyspace *keyspace = cache->env->keyspace;
@@ -258,6 +285,7 @@ static void fill_partitions(struct view_cache *cache)
 
     view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
     view->unserved = view->local_n = cache->catching_up = cache->served_count = 0;
+    cache->strict_writers_max = cache->sloppy_writers_max = 0;
     view->moving = change_moving(&cache->topology->latest);
     cache->live_replicas_count = capacity_count_live_replicas(cache->capacity);
     cache->status_changes = keyspace_status_changes(keyspace);
@@ -279,6 +307,9 @@ static void fill_partitions(struct view_cache *cache)
         view->unserved += !is_served;
         view->local_n = MAX(view->local_n, keyspace_partition_local_count(keyspace, (uint16_t)p));
         view->lost += !reachable;
+        if (!reachable) {
+            count_writers(cache, (uint16_t)p);
+        }
         cache->map[p] = (char)(!reachable ? VIEW_LOST : in_handoff ? VIEW_MOVES : VIEW_QUORUM);
     }
     cache->map[count] = '\0';
@@ -386,12 +417,13 @@ static void rebuild(struct view_cache *cache)
     view->configuration = cache->topology->effective;
     memcpy(view->cluster_name, env->options.cluster_name, sizeof(view->cluster_name));
     view->is_regional = options_any_regional(&env->options);
+    view->writable_databases = writable_databases(cache);
     fill_small_share(cache);
     /* A node without partitions is useful if it can forward to any partition. */
     bool has_quorum = view->partitions_count == 0 ? view->unserved < env->options.partitions
                                                   : cache->served_count > 0;
-    if (!cache->had_quorum && env->state == NODE_SERVING && has_quorum &&
-        !awaits_announcement(cache)) {
+    if (!cache->had_quorum && env->state == NODE_SERVING &&
+        (has_quorum || view->writable_databases != 0) && !awaits_announcement(cache)) {
         cache->had_quorum = true;
         cache->had_quorum_ns = env->now.ns;
     }

@@ -47,8 +47,10 @@ struct view_cache {
     bool keeps_master;            /* The node reports its choice of the Sentinel master. */
     unsigned catching_up;         /* Local partitions that have a quorum and are behind. */
     unsigned served_count;        /* Local partitions in which some database has a quorum. */
-    char *map;                    /* The memory of view.map. */
-    struct view_member *entries;  /* The memory of view.members. */
+    /* The most members that can acknowledge a strict or a sloppy write to a lost partition. */
+    unsigned strict_writers_max, sloppy_writers_max;
+    char *map;                   /* The memory of view.map. */
+    struct view_member *entries; /* The memory of view.members. */
 };
 
 /* Free the snapshot. */

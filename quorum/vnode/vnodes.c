@@ -624,6 +624,11 @@ bool vnode_is_served(const struct vnodes *vnodes, uint16_t partition)
             options_any_regional(vnodes->env->config) && !MUTANT(region_ready_needs_global));
 }
 
+unsigned vnode_ready_count(const struct vnodes *vnodes, uint16_t partition)
+{
+    return replica_count(ready_replicas(vnodes, partition, false /* with_suspects */));
+}
+
 bool vnode_has_all_replicas(const struct vnodes *vnodes, uint16_t partition)
 {
     for (unsigned i = 0; i < vnodes->env->replicas[partition].count; i++) {

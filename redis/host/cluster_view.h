@@ -150,8 +150,8 @@ struct cluster_view {
     const char
         *other_side; /* A member that `ringfort recover` has split from this node, or NULL. */
     bool is_recovered_side; /* With other_side: this node has followed that recovery. */
-    /* The node is serving, and some partition has had a live quorum since the start. Commands are
-     * attempted before that, because some of them need no quorum. */
+    /* The node is serving, and some partition has had a live quorum, or a database a sloppy one,
+     * since the start. Commands are attempted before that, because some of them need no quorum. */
     bool ready;
     /* At some time since the start, the node had caught up on all partitions that had a quorum. */
     bool has_caught_up;
@@ -170,9 +170,11 @@ struct cluster_view {
     unsigned partitions_count;     /* Partitions of which this node is a replica. */
     unsigned partitions_reachable; /* Local partitions that have a live quorum. */
     unsigned partitions_behind;    /* Local partitions that are catching up. */
-    const char *map;      /* One VIEW_* character per partition of the cluster, NUL-terminated. */
-    unsigned lost;        /* Partitions of the cluster that have no quorum. */
-    unsigned unserved;    /* Those of them that have no regional quorum in use either. */
+    const char *map;   /* One VIEW_* character per partition of the cluster, NUL-terminated. */
+    unsigned lost;     /* Partitions of the cluster that have no quorum. */
+    unsigned unserved; /* Those of them that have no regional quorum in use either. */
+    /* Bit i: database i has the level `quorum`, and can write to a partition that has no quorum. */
+    uint16_t writable_databases;
     bool is_regional;     /* Some database uses regional quorums. */
     unsigned local_n;     /* The most replicas that any partition has in this node's region. */
     uint32_t copies_left; /* Partition replicas that handoff has yet to create. */

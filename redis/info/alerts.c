@@ -829,7 +829,9 @@ const char *alerts_why_not_ready(struct clients *clients)
     return NULL;
 }
 
-const char *alerts_why_no_traffic(struct clients *clients)
+/* Return why the node cannot take the clients of all `databases`, which is a mask. Without a sloppy
+ * or smaller quorum, they cannot use `unusable` of the partitions. */
+static const char *why_no_traffic(struct clients *clients, uint16_t databases, unsigned unusable)
 {
     const struct cluster_view *view = clients_view(clients);
 
@@ -837,6 +839,29 @@ const char *alerts_why_no_traffic(struct clients *clients)
         view->members[view->self].stops_soon) {
         return alerts_why_not_ready(clients);
     }
-    return view->unserved > 0 && view->unserved == strlen(view->map) ? "no partition has a quorum"
-                                                                     : NULL;
+    if (unusable == 0 || unusable < strlen(view->map) ||
+        (view->writable_databases & databases) == databases) {
+        return NULL;
+    }
+    if (view->writable_databases == 0) {
+        return "no partition has a quorum";
+    }
+    return arena_printf(&clients->arena,
+                        "no partition has a quorum, but /readyz?db=%d passes: that database can "
+                        "still be written",
+                        __builtin_ctz(view->writable_databases));
+}
+
+const char *alerts_why_no_traffic(struct clients *clients)
+{
+    return why_no_traffic(clients, UINT16_MAX, clients_view(clients)->unserved);
+}
+
+const char *alerts_why_no_traffic_in(struct clients *clients, unsigned database)
+{
+    const struct cluster_view *view = clients_view(clients);
+    bool is_regional = options_database_regional(clients->options, database);
+
+    return why_no_traffic(clients, (uint16_t)(1U << database),
+                          is_regional ? view->unserved : view->lost);
 }

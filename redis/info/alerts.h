@@ -71,7 +71,9 @@ const char *alerts_kind_label(enum alert_kind kind);
  * Otherwise return the reason, which lives in the arena of `clients`. */
 const char *alerts_why_not_ready(struct clients *clients);
 /* Return NULL if clients should be sent to this node: it serves, has neither withdrawn nor
- * announced a stop, has caught up once since its start, and reaches a quorum of some partition. The
- * failure of other members does not change that, or a load balancer would drop all survivors.
- * Otherwise return the reason, as above. */
+ * announced a stop, has caught up once since its start, and reaches a quorum of some partition, or
+ * can write to all databases without one. The failure of other members does not change that, or a
+ * load balancer would drop all survivors. Otherwise return the reason, as above. */
 const char *alerts_why_no_traffic(struct clients *clients);
+/* As alerts_why_no_traffic, for the clients of one database. */
+const char *alerts_why_no_traffic_in(struct clients *clients, unsigned database);

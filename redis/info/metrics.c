@@ -19,6 +19,11 @@ unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf
     if (bytes_equal(path, BYTES_LITERAL("/readyz"))) {
         return put_probe(alerts_why_no_traffic(clients), "ready", out);
     }
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        if (bytes_equal(path, bytes_of(arena_printf(&clients->arena, METRICS_READY_IN, i)))) {
+            return put_probe(alerts_why_no_traffic_in(clients, i), "ready", out);
+        }
+    }
     if (bytes_equal(path, BYTES_LITERAL("/restartz"))) {
         return put_probe(figures_why_no_restart(clients), "safe to restart", out);
     }

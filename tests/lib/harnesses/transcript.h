@@ -88,6 +88,7 @@
  *     disk                      print the contents of every disk
  *     vectors                   print the version vector of each running node
  *     checks                    print what each running node answers to /readyz and /restartz
+ *     checks /readyz?db=1       the same, with this page in place of /readyz
  *     flushed                   print the strings that `ringfort undo-flush` would restore
  *     reads                     print the number of disk reads since the last `reads`
  *     evictions                 print the evictions since the last `evictions`, what they have
