@@ -662,6 +662,16 @@ static bool is_open(const struct acl *acl)
     return acl->default_user->on && acl->default_user->nopass && acl->default_user->unrestricted;
 }
 
+static bool denies_with(const struct acl_user *user)
+{
+    LIST_FOR (item, &user->selectors) {
+        if (CONTAINER_OF(item, struct acl_selector, link)->denies_with) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum acl_denial acl_check(const struct acl_user *user, const struct command *command,
                           const struct bytes *argv, uint32_t argc, uint32_t *at)
 {
@@ -669,7 +679,8 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
     uint64_t budget = GLOB_STEPS;
 
     *at = 0;
-    if (user->unrestricted) {
+    /* The command after the options of RF.WITH has a check of its own. */
+    if (user->unrestricted || (command->traits.form.with && !denies_with(user))) {
         return ACL_ALLOWED;
     }
     if (stores_too_much_code(user, command, argv, argc)) {

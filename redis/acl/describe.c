@@ -61,6 +61,17 @@ static void put_first_args(const struct acl_selector *selector, unsigned id, str
     }
 }
 
+/* Return true if the rules so far, whose effect is `described`, need one more for a command. Only
+ * the rule -rf.with denies RF.WITH, so it appears exactly if it was given. */
+static bool needs_rule(const struct acl_selector *selector, const struct acl_selector *described,
+                       unsigned id)
+{
+    if (acl_command_is_with(selector->table, id) && !acl_selector_has_command(selector, id)) {
+        return selector->denies_with;
+    }
+    return acl_selector_has_command(described, id) != acl_selector_has_command(selector, id);
+}
+
 void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
 {
     if (selector->any_command) { /* The common case, which runs at every startup. */
@@ -86,7 +97,7 @@ void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
         if (acl_command_name(selector->table, i) == NULL) {
             continue;
         }
-        if (acl_selector_has_command(described, i) != acl_selector_has_command(selector, i)) {
+        if (needs_rule(selector, described, i)) {
             buf_printf(out, " %c%s", acl_selector_has_command(selector, i) ? '+' : '-',
                        acl_command_name(selector->table, i));
             acl_selector_set_command(described, i, acl_selector_has_command(selector, i));

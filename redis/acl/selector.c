@@ -65,6 +65,11 @@ bool acl_command_in_category(const struct command_table *table, unsigned id, uns
                                                         bytes_of(ACL_CATEGORY_NAMES[category]));
 }
 
+bool acl_command_is_with(const struct command_table *table, unsigned id)
+{
+    return id >= REDIS_COMMANDS_COUNT && table->rows[id - REDIS_COMMANDS_COUNT].traits.form.with;
+}
+
 static unsigned add_category(struct bytes names[ACL_CATEGORIES_MAX], unsigned count,
                              struct bytes name)
 {
@@ -197,6 +202,9 @@ static void set_bit(struct acl_selector *selector, unsigned id, bool allow)
     selector->commands[id / 64] =
         allow ? selector->commands[id / 64] | bit : selector->commands[id / 64] & ~bit;
     selector->any_command = selector->any_command && allow;
+    if (allow && acl_command_is_with(selector->table, id)) {
+        selector->denies_with = false;
+    }
 }
 
 /* Allow or deny the subcommands of a command. Those of Redis follow the command in name order,
@@ -248,6 +256,7 @@ void acl_selector_set_all(struct acl_selector *selector, bool allow)
 {
     memset(selector->commands, allow ? 255 : 0, sizeof(selector->commands));
     selector->any_command = selector->allows_future = allow;
+    selector->denies_with = selector->denies_with && !allow;
     buf_clear(&selector->first_args);
 }
 
@@ -392,6 +401,7 @@ static enum acl_error apply_command(struct acl_selector *selector, struct bytes 
         return ACL_ERROR_UNKNOWN_NAME;
     }
     acl_selector_set_command(selector, (unsigned)id, allow);
+    selector->denies_with |= !allow && acl_command_is_with(selector->table, (unsigned)id);
     return ACL_OK;
 }
 

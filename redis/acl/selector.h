@@ -19,6 +19,7 @@ struct acl_selector {
     bool any_command, any_key, any_channel;
     bool allows_future;  /* The rules start from +@all, so future commands are allowed too. */
     bool reads, listens; /* It allows a command that reads or lists keys, or one that subscribes. */
+    bool denies_with; /* The rule -rf.with is in effect. Without it, every user may use RF.WITH. */
     uint64_t commands[ACL_COMMAND_IDS_MAX / 64];
     /* Lists of struct acl_entry. The tag of a key pattern is its enum acl_access. The tag of a
      * first argument is the id of the command that is allowed with that argument. */
@@ -94,6 +95,8 @@ unsigned acl_command_ids_count(const struct command_table *table);
 const char *acl_command_name(const struct command_table *table, unsigned id);
 /* Return whether a command belongs to a category, which is an index into ACL_CATEGORY_NAMES. */
 bool acl_command_in_category(const struct command_table *table, unsigned id, unsigned category);
+/* Return whether a command is RF.WITH. */
+bool acl_command_is_with(const struct command_table *table, unsigned id);
 /* Return whether the selector allows a command with any first argument. */
 static inline bool acl_selector_has_command(const struct acl_selector *selector, unsigned id)
 {

@@ -243,6 +243,12 @@ static bool unwrap_with(struct invocation *in)
         reply_error(&in->reply, "ERR RF.WITH needs a command after its options");
         return false;
     }
+    if (command_find_called(&in->clients->index, in->argv + at, 1) == NULL) {
+        reply_error_with_argument(&in->reply, "ERR unknown option or command '", in->argv[at],
+                                  "'; RF.WITH takes the options R, W, CONSISTENCY, SLOPPY, SCOPE, "
+                                  "TIMEOUT, TOKEN, TRACE and TRACEPARENT, and then a command");
+        return false;
+    }
     in->has_options = true;
     in->argv += at;
     in->argc -= at;

@@ -82,8 +82,9 @@
     {"rf.consistency|set", -3, {EXCLUSIVE}, "noscript loading stale fast", "fast connection", 0, 0,
      0, NULL, "", "1.0.0", "module",
      "Sets R, W, the scope or the consistency level. An R or W below the database's implies "
-     "QUORUM. SLOPPY is QUORUM with fallback nodes. DEFAULT restores the database's options.",
-     "[R=r:integer] [W=w:integer] [SCOPE=scope<=region:REGION|=global:GLOBAL>] "
+     "QUORUM. SLOPPY is QUORUM with fallback nodes. DEFAULT restores the database's options. "
+     "R and W are a number, ONE, QUORUM or ALL.",
+     "[R=r:string] [W=w:string] [SCOPE=scope<=region:REGION|=global:GLOBAL>] "
      "[consistency<=linearizable:LINEARIZABLE|=quorum:QUORUM|"
      "=sloppy:SLOPPY|=default:DEFAULT>]", PATH_HANDLER, run_rf_consistency_set, 0},
     {"rf.del", -2, {WRITE}, "write", "keyspace write slow", 1, 1, 1, "RW delete", "", "1.0.0",
@@ -302,8 +303,8 @@
      "[first-slot:integer] [last-slot:integer]", PATH_HANDLER, run_rf_verify, 0},
     {"rf.with", -2, {WITH}, "movablekeys", "slow", 0, 0, 0, NULL, "", "1.0.0", "module",
      "Runs one command with its own R, W, consistency level, scope, timeout or idempotency token, "
-     "or traces it.",
-     "[R=r:integer] [W=w:integer] [CONSISTENCY=consistency<=linearizable:LINEARIZABLE|"
+     "or traces it. R and W are a number, ONE, QUORUM or ALL.",
+     "[R=r:string] [W=w:string] [CONSISTENCY=consistency<=linearizable:LINEARIZABLE|"
      "=quorum:QUORUM>] [SLOPPY=sloppy<=yes:YES|=no:NO>] "
      "[SCOPE=scope<=region:REGION|=global:GLOBAL>] [TIMEOUT=milliseconds:integer] "
      "[TOKEN=id:string] [trace(=trace:TRACE [=json:JSON])] [TRACEPARENT=traceparent:string] "

@@ -11,6 +11,20 @@ static uint32_t first_set(uint32_t preferred, uint32_t otherwise)
     return preferred != 0 ? preferred : otherwise;
 }
 
+unsigned consistency_requested_size(unsigned size, unsigned n)
+{
+    if (size == REQUESTED_MAJORITY) {
+        return n / 2 + 1;
+    }
+    return size == REQUESTED_ALL ? n : size;
+}
+
+/* Return a requested R or W if it is a number, and otherwise 0. */
+static unsigned number_of(unsigned size)
+{
+    return size < REQUESTED_MAJORITY ? size : 0;
+}
+
 static bool check_quorum_size(struct reply *reply, const char *name, int64_t value, unsigned n)
 {
     if (value < 1 || value > n) {
@@ -66,7 +80,7 @@ unsigned consistency_quorum_size(const struct cluster_view *view,
 static bool resolve_scope(const struct session *session, const struct consistency_request *request,
                           struct consistency_options *options, struct reply *reply)
 {
-    unsigned asked = MAX(request->r, request->w);
+    unsigned asked = MAX(number_of(request->r), number_of(request->w));
 
     options->regional = consistency_is_regional(session, request);
     if (!options->regional && request->scope == DATABASE_SCOPE_REGION) {
@@ -90,6 +104,12 @@ static bool resolve_scope(const struct session *session, const struct consistenc
                            local_n, asked);
         return false;
     }
+    if (first_set(request->r, session->consistency.r) == REQUESTED_MAJORITY) {
+        options->chosen_r = 0;
+    }
+    if (first_set(request->w, session->consistency.w) == REQUESTED_MAJORITY) {
+        options->chosen_w = 0;
+    }
     options->r = options->chosen_r;
     options->w = options->chosen_w;
     return true;
@@ -103,8 +123,10 @@ bool consistency_resolve(const struct session *session, const struct consistency
     const struct consistency_request *saved = &session->consistency;
     unsigned database_r = first_set(database->r, node->r);
     unsigned database_w = first_set(database->w, node->w);
-    unsigned chosen_r = first_set(request->r, first_set(saved->r, database->r));
-    unsigned chosen_w = first_set(request->w, first_set(saved->w, database->w));
+    unsigned chosen_r = consistency_requested_size(
+        first_set(request->r, first_set(saved->r, database->r)), node->n);
+    unsigned chosen_w = consistency_requested_size(
+        first_set(request->w, first_set(saved->w, database->w)), node->n);
     unsigned r = first_set(chosen_r, node->r), w = first_set(chosen_w, node->w);
     enum requested_mode mode = mode_of(session, request);
     enum sloppy_option sloppy = request->sloppy != SLOPPY_DEFAULT ? request->sloppy : saved->sloppy;
@@ -156,10 +178,20 @@ bool consistency_resolve(const struct session *session, const struct consistency
 static bool parse_quorum_size(struct invocation *in, const char *name, struct bytes text,
                               uint8_t *out)
 {
+    unsigned n = in->clients->options->n;
     int64_t value;
 
-    if (!invocation_parse_i64(in, text, &value) ||
-        !check_quorum_size(&in->reply, name, value, in->clients->options->n)) {
+    if (bytes_equal_nocase(text, "one")) {
+        value = 1;
+    } else if (bytes_equal_nocase(text, "quorum")) {
+        value = REQUESTED_MAJORITY;
+    } else if (bytes_equal_nocase(text, "all")) {
+        value = REQUESTED_ALL;
+    } else if (!bytes_to_i64(text, &value)) {
+        reply_error_printf(&in->reply, "ERR %s must be one, quorum, all or a number from 1 to %u",
+                           name, n);
+        return false;
+    } else if (!check_quorum_size(&in->reply, name, value, n)) {
         return false;
     }
     *out = (uint8_t)value;
@@ -236,6 +268,12 @@ static bool parse_trace(struct invocation *in, uint32_t *at, struct trace_option
     return true;
 }
 
+static bool refuse(struct invocation *in, const char *error)
+{
+    reply_error(&in->reply, error);
+    return false;
+}
+
 bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
                        struct consistency_request *request)
 {
@@ -275,11 +313,18 @@ bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
         if (!is_r && !is_w && !is_timeout && !is_mode && !is_sloppy && !is_scope) {
             return true;
         }
-        if (*at + 1 == in->argc || (is_mode && !parse_mode(value, false, request)) ||
-            (is_scope && !parse_scope(value, request)) ||
-            (is_sloppy && sloppy_of(value) == SLOPPY_DEFAULT)) {
+        if (*at + 1 == in->argc) {
             invocation_syntax_error(in);
             return false;
+        }
+        if (is_mode && !parse_mode(value, false, request)) {
+            return refuse(in, "ERR CONSISTENCY must be linearizable, quorum or default");
+        }
+        if (is_scope && !parse_scope(value, request)) {
+            return refuse(in, "ERR SCOPE must be region or global");
+        }
+        if (is_sloppy && sloppy_of(value) == SLOPPY_DEFAULT) {
+            return refuse(in, "ERR SLOPPY must be yes or no");
         }
         if (is_sloppy) {
             request->sloppy = sloppy_of(value);

@@ -18,9 +18,12 @@ struct session;
 
 enum requested_mode { REQUESTED_DEFAULT, REQUESTED_LINEARIZABLE, REQUESTED_QUORUM };
 
+/* The words `quorum` and `all` as an R or W. They follow N, and the scope of each request. */
+enum { REQUESTED_MAJORITY = UINT8_MAX - 1, REQUESTED_ALL = UINT8_MAX };
+
 /* The options that a request or a session asks for. Zero leaves an option unset. */
 struct consistency_request {
-    uint8_t r, w;
+    uint8_t r, w; /* A number, REQUESTED_MAJORITY or REQUESTED_ALL. */
     enum requested_mode mode;
     enum sloppy_option sloppy;
     enum database_scope scope;
@@ -54,6 +57,9 @@ bool consistency_resolve(const struct session *session, const struct consistency
  */
 bool consistency_is_regional(const struct session *session,
                              const struct consistency_request *request);
+/* Return how many of `n` replicas `size`, the R or W of a struct consistency_request, stands for.
+ */
+unsigned consistency_requested_size(unsigned size, unsigned n);
 /* Return how many replicas `size`, the R or W of `options`, stands for outside a handoff. */
 unsigned consistency_quorum_size(const struct cluster_view *view,
                                  const struct consistency_options *options, unsigned size);
@@ -63,6 +69,7 @@ bool consistency_is_default(const struct session *session);
  * id] [TRACE [JSON]] [TRACEPARENT value] into `request`, from argument `*at` up to the first other
  * argument, and advance `*at`. With `for_session`, TIMEOUT and the options after it are not
  * options, a mode needs no keyword, and the mode "sloppy" means quorum with SLOPPY yes. Return
- * false, with an error in in->reply, if a value is missing or invalid. */
+ * false, with an error in in->reply, if a value is missing or invalid. R and W take a number, one,
+ * quorum or all. */
 bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
                        struct consistency_request *request);

@@ -43,7 +43,10 @@ enum run run_rf_consistency_set(struct invocation *in)
         return RUN_REPLIED;
     }
     if (at < in->argc) {
-        return invocation_syntax_error(in);
+        reply_error_with_argument(&in->reply, "ERR unknown option '", in->argv[at],
+                                  "'; RF.CONSISTENCY SET takes R, W, SCOPE, LINEARIZABLE, QUORUM, "
+                                  "SLOPPY and DEFAULT");
+        return RUN_REPLIED;
     }
     in->session->consistency = request;
     /* SLOPPY is repeated so that SLOPPY yes outside the quorum mode fails instead of being ignored.

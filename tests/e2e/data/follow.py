@@ -19,7 +19,7 @@ from tests.e2e.data.migrate import FAR_MS, LIBRARY, World, contents, fill
 from tests.support.cases import arguments, main, run_cases, run_steps
 
 QUORUM_DATABASE = 5
-RULES = "~* +@read +select +rf.changes +rf.snapshot +rf.status +rf.with +config|get +function|dump"  # As in the manual.
+RULES = "~* +@read +select +rf.changes +rf.snapshot +rf.status +config|get +function|dump"  # As in the manual.
 WIDE = "w" * 50000  # Fifty of these make a large key.
 EVERYWHERE = ("MSET", *range(400))  # It writes to every partition.
 

@@ -429,8 +429,8 @@ TEST(the_file_gets_the_chosen_share_without_keys_or_values)
 TEST(a_trace_needs_the_permissions_of_its_command)
 {
     start(false);
-    ck_assert(call("ACL SETUSER ann on nopass ~ann:* +get +rf.with").type == RESP_SIMPLE);
-    ck_assert(call("ACL SETUSER bob on nopass ~* +get").type == RESP_SIMPLE);
+    ck_assert(call("ACL SETUSER ann on nopass ~ann:* +get").type == RESP_SIMPLE);
+    ck_assert(call("ACL SETUSER bob on nopass ~* +get -rf.with").type == RESP_SIMPLE);
     ck_assert(call("AUTH ann x").type == RESP_SIMPLE);
     EXPECT(lines_of(call("RF.WITH TRACE GET ann:1")), "GET\n");
     EXPECT(text_of(call("RF.WITH TRACE GET bob:1").text), "NOPERM");

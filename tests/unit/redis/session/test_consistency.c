@@ -48,6 +48,67 @@ TEST(lower_r_or_w_means_quorum_and_higher_stays_linearizable)
 }
 END_TEST
 
+TEST(one_quorum_and_all_follow_n_and_the_scope)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    expect_options(fake, "RF.WITH R one GET k", 1, 0, true);
+    expect_options(fake, "RF.WITH R QUORUM W All SET k v", 2, 3, false);
+    expect(fake, "RF.WITH R quorum W quorum INCR n", ":1\r\n");
+    expect(fake, "RF.CONSISTENCY SET R quorum W all", "+OK\r\n");
+    expect_options(fake, "SET k v", 2, 3, false);
+    fake->options.n = 6;
+    expect_options(fake, "SET k v", 4, 6, false);
+
+    /* In a region, 0 stands for the majority, and the round reduces a larger size to fit. */
+    fake->options.databases[1] = (struct options_database){.r = 1,
+                                                           .consistency_set = true,
+                                                           .consistency = CONSISTENCY_QUORUM,
+                                                           .scope = DATABASE_SCOPE_REGION};
+    fake->view.local_n = 3;
+    expect(fake, "SELECT 1", "+OK\r\n");
+    expect_options(fake, "SET k v", 0, 6, true);
+    expect_options(fake, "RF.WITH R all W quorum SET k v", 6, 0, true);
+    expect_options(fake, "RF.WITH SCOPE global SET k v", 4, 6, true);
+    fake_free(fake);
+}
+END_TEST
+
+static void expect_with(struct fake *fake, const char *rules, bool is_allowed)
+{
+    expect(fake, arena_printf(&fake->kept, "ACL SETUSER u reset on nopass %s", rules), "+OK\r\n");
+    bool is_listed = strstr(fake_ask(fake, 1, "ACL GETUSER u"), "-rf.with") != NULL;
+    ck_assert_msg(is_listed != is_allowed, "%s", rules);
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    expect_of(fake, 2, "AUTH u x", "+OK\r\n");
+    expect_of(fake, 2, "RF.WITH R 1 GET k",
+              is_allowed ? "$-1\r\n"
+                         : "-NOPERM User u has no permissions to run the 'rf.with' command\r\n");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "RF.WITH W 1 SET k v"), "-NOPERM"));
+    fake_free(fake);
+}
+
+TEST(only_its_own_rule_denies_rf_with)
+{
+    static const struct {
+        const char *rules;
+        bool is_allowed;
+    } CASES[] = {
+        {"~* +get", true},
+        {"~* +@all -@slow", true},
+        {"\"(~k +get)\"", true},
+        {"~* +get -rf.with +rf.with", true},
+        {"~* -rf.with +@all -set", true},
+        {"~* +get -rf.with", false},
+        {"~* +@all -set -rf.with", false},
+        {"~* -rf.with -@all +@read", false},
+        {"-rf.with \"(~k +get)\"", false},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        expect_with(fake_ready(LISTENER_STANDALONE), CASES[i].rules, CASES[i].is_allowed);
+    }
+}
+END_TEST
+
 /* A sloppy quorum needs both an explicit request and the one-round mode. */
 TEST(sloppy_can_be_set_by_request_session_or_database)
 {
@@ -91,15 +152,27 @@ TEST(invalid_consistency_options_are_rejected)
          "lower values\r\n"},
         {"RF.WITH SLOPPY yes SET k v", "-ERR SLOPPY yes needs CONSISTENCY quorum: the next read "
                                        "may miss a write that fallback nodes acknowledged\r\n"},
-        {"RF.WITH SLOPPY maybe SET k v", "-ERR syntax error\r\n"},
+        {"RF.WITH SLOPPY maybe SET k v", "-ERR SLOPPY must be yes or no\r\n"},
         {"RF.WITH TIMEOUT 5 GET k", "-ERR TIMEOUT must be from 10 to 60000 ms, not 5\r\n"},
         {"RF.WITH R", "-ERR syntax error\r\n"},
         {"RF.WITH R 1", "-ERR RF.WITH needs a command after its options\r\n"},
         {"RF.WITH R 1 PING", "-ERR RF.WITH does not take the command 'ping'\r\n"},
         {"RF.WITH R 1 RF.WITH R 1 GET k", "-ERR RF.WITH does not take the command 'rf.with'\r\n"},
-        {"RF.WITH CONSISTENCY strong GET k", "-ERR syntax error\r\n"},
+        {"RF.WITH CONSISTENCY strong GET k",
+         "-ERR CONSISTENCY must be linearizable, quorum or default\r\n"},
+        {"RF.WITH SCOPE zone GET k", "-ERR SCOPE must be region or global\r\n"},
+        {"RF.WITH R most GET k", "-ERR R must be one, quorum, all or a number from 1 to 3\r\n"},
+        {"RF.WITH W 255 GET k",
+         "-ERR W must be from 1 to 3 (the replication factor N), not 255\r\n"},
+        {"RF.WITH W all INCR k", "-ERR this command is a transaction, which uses R 2 and W 2; "
+                                 "RF.WITH cannot raise them\r\n"},
+        {"RF.WITH R 1 PW 2 GET k",
+         "-ERR unknown option or command 'PW'; RF.WITH takes the options R, W, CONSISTENCY, "
+         "SLOPPY, SCOPE, TIMEOUT, TOKEN, TRACE and TRACEPARENT, and then a command\r\n"},
         {"RF.CONSISTENCY SET R", "-ERR syntax error\r\n"},
-        {"RF.CONSISTENCY SET TIMEOUT 50", "-ERR syntax error\r\n"},
+        {"RF.CONSISTENCY SET TIMEOUT 50",
+         "-ERR unknown option 'TIMEOUT'; RF.CONSISTENCY SET takes R, W, SCOPE, "
+         "LINEARIZABLE, QUORUM, SLOPPY and DEFAULT\r\n"},
     };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     for (unsigned i = 0; i < ARRAY_COUNT(LINES); i++) {
@@ -220,6 +293,7 @@ TEST(rf_set_without_a_context_has_an_empty_context)
 END_TEST
 
 UNIT_MAIN(lower_r_or_w_means_quorum_and_higher_stays_linearizable,
+          one_quorum_and_all_follow_n_and_the_scope, only_its_own_rule_denies_rf_with,
           sloppy_can_be_set_by_request_session_or_database,
           invalid_consistency_options_are_rejected, databases_carry_their_own_r_w_and_consistency,
           wait_reports_the_acknowledgements_of_the_last_write,
