@@ -13,6 +13,7 @@
 
 #include "base/arena.h"
 #include "config/options.h"
+#include "redis/host/process.h"
 
 #include <hiredis/hiredis.h>
 
@@ -67,6 +68,7 @@ struct exchange {
     struct bytes constant_response; /* Unless it is empty, it is sent instead of `response`. */
 
     /* The session. */
+    enum listener_mode listener_mode; /* The mode in which to open it. */
     struct buf commands; /* Encoded commands that have not been passed to the session. */
     exchange_next *next; /* NULL unless replies are awaited. */
     redisReader *reader;

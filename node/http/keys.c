@@ -7,7 +7,7 @@
 #define BINARY_CONTENT_TYPE "application/octet-stream"
 
 enum {
-    ARGUMENTS_MAX = 16,
+    ARGUMENTS_MAX = 24,
     ATTEMPTS_MAX = 16, /* Of a conditional write whose key keeps changing. */
 };
 
@@ -43,7 +43,7 @@ static void add_parameter(struct arguments *arguments, const struct exchange *ex
     }
 }
 
-/* Return the start of a command: RF.WITH if the request has r or w, and then `name`. */
+/* Return the start of a command: RF.WITH if the request has r, w or sloppy, and then `name`. */
 static struct arguments with_quorums(const struct exchange *exchange, const char *name)
 {
     struct arguments arguments = {.count = 0};
@@ -51,6 +51,16 @@ static struct arguments with_quorums(const struct exchange *exchange, const char
     add(&arguments, BYTES_LITERAL("RF.WITH"));
     add_parameter(&arguments, exchange, "r", "R");
     add_parameter(&arguments, exchange, "w", "W");
+    const char *sloppy = exchange_parameter(exchange, "sloppy");
+    if (sloppy != NULL && strcmp(sloppy, "no") == 0) {
+        add_parameter(&arguments, exchange, "sloppy", "SLOPPY");
+    } else if (sloppy != NULL) {
+        static const char *const WORDS[] = {"SLOPPY", "yes",   "CONSISTENCY",
+                                            "quorum", "SCOPE", "global"};
+        for (size_t i = 0; i < ARRAY_COUNT(WORDS); i++) {
+            add(&arguments, bytes_of(WORDS[i]));
+        }
+    }
     if (arguments.count == 1) {
         arguments.count = 0;
     }
@@ -96,7 +106,26 @@ static void fail_precondition(struct exchange *exchange, const char *etag)
     }
 }
 
-/* Return the tag of a reply to GET, or NULL if the key is missing. */
+/* The parts of a reply to GET (redis/command/http_get.h). */
+struct found {
+    const redisReply *value; /* It can be null or an error. */
+    const redisReply *ttl;   /* NULL if it is unknown. */
+    bool has_siblings;
+};
+
+static struct found found_of(const redisReply *reply)
+{
+    if (reply->type != REDIS_REPLY_ARRAY) {
+        return (struct found){.value = reply};
+    }
+    ASSERT(reply->elements == 3);
+    const redisReply *ttl = reply->element[0];
+    return (struct found){.value = reply->element[2],
+                          .ttl = ttl->type == REDIS_REPLY_INTEGER ? ttl : NULL,
+                          .has_siblings = reply->element[1]->integer != 0};
+}
+
+/* Return the tag of the value of a GET, or NULL if the key is missing. */
 static const char *etag_of_reply(struct exchange *exchange, const redisReply *reply)
 {
     return reply->type == REDIS_REPLY_STRING
@@ -116,9 +145,7 @@ static bool fails_if_none_match(const struct key_request *request, const char *e
 
 static void put_ttl(struct buf *out, long long ttl_ms)
 {
-    /* -2 means that the key has expired or was deleted after its value was read. */
-    json_put_optional(out, "ttl_ms", ttl_ms == -1 ? UINT64_MAX : (uint64_t)MAX(ttl_ms, 0),
-                      UINT64_MAX);
+    json_put_optional(out, "ttl_ms", ttl_ms < 0 ? UINT64_MAX : (uint64_t)ttl_ms, UINT64_MAX);
 }
 
 /* Begin a 200 response with a JSON object whose first member is the key. */
@@ -145,10 +172,10 @@ static bool wants_raw(const struct exchange *exchange)
 static void on_value(struct exchange *exchange, redisReply *const *replies)
 {
     const struct key_request *request = exchange->state;
-    const char *etag = etag_of_reply(exchange, replies[0]);
-    bool is_raw = wants_raw(exchange);
+    const struct found found = found_of(replies[0]);
+    const char *etag = etag_of_reply(exchange, found.value);
 
-    if (!exchange_check(exchange, replies[0])) {
+    if (!exchange_check(exchange, found.value)) {
         return;
     }
     if (etag == NULL) {
@@ -161,19 +188,22 @@ static void on_value(struct exchange *exchange, redisReply *const *replies)
     }
     if (fails_if_none_match(request, etag)) {
         (void)exchange_respond(exchange, 304, NULL);
-    } else if (is_raw) {
+    } else if (wants_raw(exchange)) {
         buf_put_bytes(exchange_respond(exchange, 200, BINARY_CONTENT_TYPE),
-                      exchange_reply_bytes(replies[0]));
+                      exchange_reply_bytes(found.value));
     } else {
         struct buf *out = begin_object(exchange);
-        json_put_binary(out, "value", exchange_reply_bytes(replies[0]));
-        if (replies[1]->type == REDIS_REPLY_INTEGER) { /* The user may lack PTTL. */
-            put_ttl(out, replies[1]->integer);
+        json_put_binary(out, "value", exchange_reply_bytes(found.value));
+        if (found.ttl != NULL) { /* The user may lack PTTL. */
+            put_ttl(out, found.ttl->integer);
         }
         json_end_object(out);
         buf_put_u8(out, '\n');
     }
     exchange_set_header(exchange, "ETag", etag);
+    if (found.has_siblings) {
+        exchange_set_header(exchange, "Ringfort-Siblings", "true");
+    }
 }
 
 /* Return the value of a field of a map in RESP2, which must exist. */
@@ -229,9 +259,6 @@ static void start_read(struct exchange *exchange)
         return;
     }
     queue_read(exchange, "GET");
-    if (!wants_raw(exchange)) {
-        queue_read(exchange, "PTTL");
-    }
     exchange_await(exchange, on_value);
 }
 
@@ -286,7 +313,7 @@ static void on_compared(struct exchange *exchange, redisReply *const *replies)
     }
 }
 
-/* Write if the key still has the value in `current`, which is a reply to GET. */
+/* Write if the key still has the value in `current`, which a GET has found. */
 static void write_if_equal(struct exchange *exchange, const redisReply *current)
 {
     const struct key_request *request = exchange->state;
@@ -306,7 +333,7 @@ static void write_if_equal(struct exchange *exchange, const redisReply *current)
 static void on_current(struct exchange *exchange, redisReply *const *replies)
 {
     const struct key_request *request = exchange->state;
-    const redisReply *current = replies[0];
+    const redisReply *current = found_of(replies[0]).value;
     const char *etag = etag_of_reply(exchange, current);
 
     if (!exchange_check(exchange, current)) {
@@ -340,9 +367,9 @@ static const char *check_parameter(struct exchange *exchange,
                                    const struct exchange_field *parameter)
 {
     const struct key_request *request = exchange->state;
-    const char *allowed = exchange_is_read(exchange) ? "db r w raw siblings"
-                          : request->is_put          ? "db r w ttl ttl_ms context"
-                                                     : "db r w context";
+    const char *allowed = exchange_is_read(exchange) ? "db r w sloppy raw siblings"
+                          : request->is_put          ? "db r w sloppy ttl ttl_ms context"
+                                                     : "db r w sloppy context";
     struct bytes name = bytes_of(parameter->name);
     int64_t number;
 
@@ -351,10 +378,18 @@ static const char *check_parameter(struct exchange *exchange,
         return arena_printf(&exchange->arena, "unknown parameter '%s'; %s accepts: %s",
                             parameter->name, exchange->method, allowed);
     }
-    if (command_has_word("db r w ttl ttl_ms", name) &&
+    if (command_has_word("db ttl ttl_ms", name) &&
         !bytes_to_i64(bytes_of(parameter->value), &number)) {
         return arena_printf(&exchange->arena, "the parameter '%s' must be an integer",
                             parameter->name);
+    }
+    const char *value = parameter->value;
+    if (command_has_word("r w", name) && value[0] == '\0') {
+        return "the parameters 'r' and 'w' must be a number, one, quorum or all";
+    }
+    if (command_has_word("sloppy", name) && value[0] != '\0' && strcmp(value, "yes") != 0 &&
+        strcmp(value, "no") != 0) {
+        return "the parameter 'sloppy' must be yes or no";
     }
     return NULL;
 }

@@ -36,6 +36,22 @@ static void serve_page(struct exchange *exchange)
     respond_with_page(exchange, is_private ? BYTES_LITERAL("") : exchange->path);
 }
 
+static void serve_readiness(struct exchange *exchange)
+{
+    const char *text = exchange_parameter(exchange, "db");
+    int64_t database;
+
+    if (text == NULL) {
+        serve_page(exchange);
+    } else if (bytes_to_i64(bytes_of(text), &database) && database >= 0 &&
+               database < OPTIONS_DATABASES_COUNT) {
+        const char *page = arena_printf(&exchange->arena, METRICS_READY_IN, (unsigned)database);
+        respond_with_page(exchange, bytes_of(page));
+    } else {
+        exchange_fail(exchange, 400, "ERR", "the parameter 'db' must be a number from 0 to 15");
+    }
+}
+
 static void on_metrics_login(struct exchange *exchange, redisReply *const *replies)
 {
     bool shows_users =
@@ -76,6 +92,7 @@ static const struct route ROUTES[] = {
     {KEYS_PATH "*", "GET, HEAD, PUT, DELETE", true, keys_handle},
     {"/v1/*", "GET, HEAD, PUT, DELETE", false, serve_unknown_api},
     {"/metrics", "GET, HEAD", false, serve_metrics},
+    {"/readyz", "GET, HEAD", false, serve_readiness},
     {"*", "GET, HEAD", false, serve_page},
 };
 
@@ -126,7 +143,9 @@ void routes_on_headers(struct exchange *exchange)
                       arena_printf(&exchange->arena, "the methods are %s", route->methods));
         exchange_set_header(exchange, "Allow", route->methods);
     } else if (route->runs_commands) {
-        access_authenticate(exchange, route->handle != keys_handle /* is_operator */);
+        bool is_operator = route->handle != keys_handle;
+        exchange->listener_mode = is_operator ? LISTENER_STANDALONE : LISTENER_HTTP_KEYS;
+        access_authenticate(exchange, is_operator);
     }
 }
 

@@ -134,9 +134,9 @@ static void send_commands(struct request *request)
         request->session = SESSION_BIT | ++http->sessions_opened;
         (void)map_set(&http->sessions, request->session, request);
         loop_event(http->loop,
-                   &(struct event){
-                       .type = EVENT_CLIENT_OPEN,
-                       .client_open = {request->session, LISTENER_STANDALONE, exchange->address}});
+                   &(struct event){.type = EVENT_CLIENT_OPEN,
+                                   .client_open = {request->session, exchange->listener_mode,
+                                                   exchange->address}});
     }
     if (has_client_left(request->connection)) {
         struct event event = hang_up_of(request);

@@ -4,6 +4,7 @@
 #include "redis/command/convergent.h"
 #include "redis/command/data/access_time.h"
 #include "redis/command/data/large_read.h"
+#include "redis/command/http_get.h"
 #include "redis/command/paged_reads.h"
 #include "redis/command/transact.h"
 #include "redis/session/invocation.h"
@@ -54,7 +55,8 @@ void read_again_as_transaction(struct call *call, uint32_t hits, uint32_t misses
     clients->stats.hits -= MIN(clients->stats.hits, (uint64_t)hits);
     clients->stats.misses -= MIN(clients->stats.misses, (uint64_t)misses);
     (void)call_set_state(call, NULL, NULL);
-    if (call->session == NULL || run_transaction(&in) == RUN_REPLIED) {
+    if (call->session == NULL || (http_get_applies(call) ? http_get_run_transaction(&in)
+                                                         : run_transaction(&in)) == RUN_REPLIED) {
         call_finish(call);
     }
 }

@@ -14,6 +14,9 @@ enum listener_mode {
      * this mode has LISTENER_STANDALONE and `is_replica_port`. */
     LISTENER_REPLICA,
     LISTENERS_COUNT,
+    /* Not a port: a request of the HTTP interface for keys. A session that is opened in this mode
+     * has LISTENER_STANDALONE and `serves_http_keys`. */
+    LISTENER_HTTP_KEYS,
 };
 
 /* The latest compaction that RF.COMPACT has started. */

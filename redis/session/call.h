@@ -44,6 +44,7 @@ struct call {
     bool is_fetching;       /* call_await_fetch has given it room. */
     bool awaits_turn;       /* See call_await_turn. */
     bool fetches_omitted;   /* The handler repeats a read that omits its value. */
+    bool has_siblings;      /* GET: as its quorum read has found. */
     bool adds_data;         /* maxmemory.c */
     uint8_t fallbacks;      /* The most fallback acknowledgements among its writes. */
     uint32_t pending;       /* Operations in flight. */

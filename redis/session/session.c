@@ -115,7 +115,9 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
     session->id = id;
     session->number = ++sessions->last_number;
     session->is_replica_port = listener_mode == LISTENER_REPLICA;
-    session->listener_mode = session->is_replica_port ? LISTENER_STANDALONE : listener_mode;
+    session->serves_http_keys = listener_mode == LISTENER_HTTP_KEYS;
+    session->listener_mode =
+        session->is_replica_port || session->serves_http_keys ? LISTENER_STANDALONE : listener_mode;
     session->opened_ns = session->paused_changed_ns = clients->now.ns;
     session_reset(session);
     snprintf(session->address, sizeof(session->address), "%s", address);

@@ -170,6 +170,7 @@ struct session {
     struct acl_user *user;    /* login.c */
     struct account *account;  /* login.c: that of `user`. */
     bool is_replica_port;     /* The client has connected to replica-listen. */
+    bool serves_http_keys;    /* GET has a longer reply (redis/command/http_get.h). */
     uint64_t drain_end;       /* hold.c: the offset of the input when the shutdown began. */
     size_t published_size;    /* result.c: the bytes that the last script or EXEC has published. */
     uint64_t deleted_ns;   /* maxmemory.c: when its last command that may have made room ended. */

@@ -328,9 +328,9 @@ static unsigned send_http(struct world *world, const char *method, const char *p
 
     snprintf(current, sizeof(current), "%s %s %s", method, path, body);
     exchange_init(&exchange, &host, method, path, "127.0.0.1:1");
-    world->watched_id = cluster_connect(&world->cluster, world->target, LISTENER_STANDALONE);
-    buf_clear(&world->output);
     routes_on_headers(&exchange);
+    world->watched_id = cluster_connect(&world->cluster, world->target, exchange.listener_mode);
+    buf_clear(&world->output);
     if (run_commands(world, &exchange) && exchange.status == 0) {
         buf_printf(&exchange.body, "%s", body);
         routes_on_request(&exchange);
