@@ -13,6 +13,7 @@ from chaos.client import OK
 from chaos.counters import counts_between
 from chaos.finding import Problem
 from chaos.language import ALERTS, MOVES, Step
+from chaos.partitions import unwritable
 from chaos.support.checks import check
 from chaos.verdicts import is_healthy
 
@@ -52,7 +53,7 @@ class Expectation:
 
     step: Step
     phase: object
-    unmet: list = ()  # What await_state() has waited for in vain.
+    unmet: list = ()  # What await_state() or unwritable() has waited for in vain.
 
     def lacking(self, rows, end):
         """Return (node, is_write) for each kind of request that must succeed, and has not by `end`."""
@@ -254,6 +255,9 @@ def play_phase(chaos, fault, steps, is_last):
     for expectation in expectations:
         if expectation.step.arguments[0] in (*ALERTS, *MOVES, "no alerts", "healthy"):
             await_state(chaos, expectation)
+        elif expectation.step.arguments[0] == "writable":
+            expectation.unmet = unwritable(chaos, expectation.step.arguments[1])
+            phase.end = phase.waited_until = time.monotonic_ns()
     deadline = time.monotonic() + PROGRESS_S
     while any(one.lacking(chaos.load.rows(phase.applied), phase.end) for one in expectations):
         if time.monotonic() > deadline:

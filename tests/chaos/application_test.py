@@ -71,6 +71,19 @@ def a_false_expectation_outweighs_a_failed_check(ringfort):
         check_nothing_is_left(directory)
 
 
+def writable_tries_every_partition(ringfort):
+    # With one copy of each key, n1 acknowledges writes without n2, but not those of n2's partitions.
+    script = (
+        "option n 1\noption r 1\noption w 1\nexpect n3 writable\nstop n2\nexpect n1 writable\nwait 1\nheal\nwait 0\n"
+    )
+    with tempfile.TemporaryDirectory() as directory:
+        process = start(ringfort, directory, script)
+        output, _ = process.communicate(timeout=250)
+        check_equal(process.returncode, 1, f"{output}\nthe exit status")
+        check(re.search(r"n1 cannot write to 1[01] of 32 partitions", output), output)
+        check("'expect n3 writable'" not in output, f"the true expectation is met:\n{output}")
+
+
 def a_dead_node_is_replaced_with_weak_quorums(ringfort):
     with tempfile.TemporaryDirectory() as directory:
         process = start(ringfort, directory, "option r 1\noption w 1\nkill n2\nreplace n2 n4\nheal\nwait 0\n")
@@ -218,6 +231,7 @@ def body():
         a_daemon_without_its_environment_is_stopped,
         an_application_that_met_no_fault_is_pointed_out,
         a_false_expectation_outweighs_a_failed_check,
+        writable_tries_every_partition,
         a_dead_node_is_replaced_with_weak_quorums,
         a_signal_leaves_only_the_report_behind,
         the_report_shows_an_application_that_flushes_its_database,
