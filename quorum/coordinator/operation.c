@@ -524,7 +524,9 @@ bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
         count_max *= REPLICA_SET_MAX + 1;
         size_max = RESTORED_SIZE_MAX;
     }
-    return remaining >= count_max || (remaining > 0 && size > size_max);
+    /* A context may cover only some of the siblings, so a write that leaves fewer must pass. */
+    bool is_merge = local->versions_count - remaining > 1;
+    return (remaining >= count_max && !is_merge) || (remaining > 0 && size > size_max);
 }
 
 /* The `build` step of RF.SET and RF.DEL: a version that replaces the dots in the context. */

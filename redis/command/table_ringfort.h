@@ -228,7 +228,8 @@
      "Writes a value that replaces the siblings that the context covers.",
      "key:key value:string [CONTEXT=context:string] [expiration<EX=seconds:integer|"
      "PX=milliseconds:integer|EXAT=unix-time-seconds:unix-time|"
-     "PXAT=unix-time-milliseconds:unix-time>]", PATH_HANDLER, run_rf_set, 0},
+     "PXAT=unix-time-milliseconds:unix-time>] [=returncontext:RETURNCONTEXT]",
+     PATH_HANDLER, run_rf_set, 0},
     {"rf.setn", -2, {EXCLUSIVE, MEMBERS}, "admin", "admin slow dangerous", 0, 0, 0, NULL, "",
      "1.0.0", "module",
      "Changes the replication factor N or the counts per region, and optionally R and W.",

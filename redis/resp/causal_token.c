@@ -14,9 +14,13 @@ enum {
     CHECKSUM_SIZE = 4,
     CLUSTER_ID_SIZE = 16,
     GROUP_SIZE_MIN = 8 + 1 + 2, /* An actor with one dot. */
-    COUNT_SIZE = 2,             /* The varint that counts the actors. */
+    /* The varint that counts the actors, and the second bytes of two counts above 127 dots. */
+    COUNT_SIZE = 1 + 2,
+    GROUP_HEADER_SIZE = 8 + 1, /* An actor and the varint that counts its dots. */
+    FLOOR_SIZE_MAX = 40,       /* What a context leaves free beside its dots. */
     FUTURE_TOLERANCE_MS = 3600 * 1000,
     RAW_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX / 4 * 3,
+    DOTS_SIZE_MAX = RAW_SIZE_MAX - HEADER_SIZE - COUNT_SIZE - MAC_SIZE - CHECKSUM_SIZE,
 };
 
 /* ---- Writing ---- */
@@ -83,13 +87,16 @@ static struct seen_dot *newest_first(const struct seen_dot *dots, uint32_t count
     return copy;
 }
 
-/* Return how many leading dots fit in a token in the worst case, with one actor per dot. */
-static uint32_t count_that_fit(const struct seen_dot *dots, uint32_t count)
+/* Return how many leading dots certainly fit in `left` bytes. The first has the newest timestamp.
+ */
+static uint32_t count_that_fit(const struct seen_dot *dots, uint32_t count, size_t left)
 {
-    size_t left = RAW_SIZE_MAX - HEADER_SIZE - COUNT_SIZE - MAC_SIZE - CHECKSUM_SIZE;
-
     for (uint32_t i = 0; i < count; i++) {
-        size_t size = 8 + 1 + varint_size(dots[i].dot.counter) +
+        uint32_t first = 0;
+        while (dots[first].dot.actor != dots[i].dot.actor) {
+            first++;
+        }
+        size_t size = (first == i ? GROUP_HEADER_SIZE : 0U) + varint_size(dots[i].dot.counter) +
                       varint_size(dots[0].timestamp - dots[i].timestamp);
         if (size > left) {
             return i;
@@ -142,11 +149,10 @@ static uint32_t key_tag(struct bytes key)
     return (uint32_t)(hash_xxh3(key) >> 32);
 }
 
-void causal_token_encode(const struct causal_token_binding *binding, const struct seen_dot *dots,
-                         uint32_t count, struct arena *arena, struct buf *out)
+/* The dots must fit. */
+static void put_token(const struct causal_token_binding *binding, const struct seen_dot *dots,
+                      uint32_t count, struct arena *arena, struct buf *out)
 {
-    dots = newest_first(dots, count, arena);
-    count = count_that_fit(dots, count);
     struct seen_dot *in_order = sorted_by_dot(dots, count, arena);
     count = remove_repeats(in_order, count);
     uint64_t newest = 0;
@@ -167,6 +173,31 @@ void causal_token_encode(const struct causal_token_binding *binding, const struc
     buf_put_be32(&raw, (uint32_t)hash_xxh3(buf_bytes(&raw)));
     base64_put(out, buf_bytes(&raw), BASE64_URL);
     buf_release(&raw);
+}
+
+void causal_token_encode(const struct causal_token_binding *binding, const struct seen_dot *dots,
+                         uint32_t count, struct arena *arena, struct buf *out)
+{
+    dots = newest_first(dots, count, arena);
+    put_token(binding, dots, count_that_fit(dots, count, DOTS_SIZE_MAX), arena, out);
+}
+
+uint32_t causal_token_encode_context(const struct causal_token_binding *binding,
+                                     const struct seen_dot *dots, uint32_t count,
+                                     struct arena *arena, struct buf *out)
+{
+    struct seen_dot *copy = arena_copy(arena, dots, sizeof(*dots) * count);
+    uint64_t newest = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        newest = MAX(newest, dots[i].timestamp);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        copy[i].timestamp = newest;
+    }
+    count = count_that_fit(copy, count, DOTS_SIZE_MAX - FLOOR_SIZE_MAX);
+    put_token(binding, copy, count, arena, out);
+    return count;
 }
 
 /* ---- Reading ---- */

@@ -12,8 +12,9 @@
  *     SipHash-128 of the above, the cluster id and the key | low u32 of XXH3 of the above
  *
  * The SipHash, whose key all members share, authenticates the token. The tags and the checksum
- * only select the error message. At least 32 dots fit in a token. If there are more, the token
- * holds the newest, and the omitted versions remain siblings until a later read and write. Pure. */
+ * only select the error message. At least 32 dots fit in a token. A write needs only the newest
+ * timestamp, so a context gives that to all its dots. It then holds 128 dots of four actors with
+ * counters below 2^28. RF.SESSION uses the same format, with a timestamp for each dot. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -43,9 +44,15 @@ enum causal_token_result {
  * genuine token is barely ahead of both; the limit allows an hour. */
 uint64_t causal_token_timestamp_max(uint64_t hlc, int64_t wall_ms);
 /* Append the token of `dots` to `out`, at most CAUSAL_TOKEN_SIZE_MAX bytes. The dots may be
- * unsorted and may repeat. `arena` provides scratch memory. */
+ * unsorted and may repeat. If they do not fit, it has the newest. `arena` provides scratch memory.
+ */
 void causal_token_encode(const struct causal_token_binding *binding, const struct seen_dot *dots,
                          uint32_t count, struct arena *arena, struct buf *out);
+/* Append a context like causal_token_encode, in which every dot has the newest timestamp. It covers
+ * as many leading dots as fit. Return their number. */
+uint32_t causal_token_encode_context(const struct causal_token_binding *binding,
+                                     const struct seen_dot *dots, uint32_t count,
+                                     struct arena *arena, struct buf *out);
 /* Verify and decode a token. The dots are sorted and allocated in `arena`. On failure, `*dots`
  * and `*count` are unchanged. */
 MUST_CHECK enum causal_token_result causal_token_decode(const struct causal_token_binding *binding,

@@ -11,8 +11,6 @@
 
 #include <string.h>
 
-enum { TEXT_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX * 2 };
-
 /* ---- Formatting versions ---- */
 
 static void reply_dot(struct reply *reply, struct dot dot)
@@ -59,37 +57,97 @@ static void reply_sibling(struct reply *reply, const struct version *version, in
     reply_if_approximate(reply, version);
 }
 
+/* ---- Contexts ---- */
+
+/* Append the context for the key of a call that has kept it as its second argument. Return how many
+ * leading dots the context covers. */
+static uint32_t put_context(const struct call *call, const struct seen_dot *dots, uint32_t count,
+                            struct buf *token)
+{
+    struct clients *clients = call->clients;
+    uint32_t argc;
+    struct bytes name = command_args_unpack(&clients->arena, buf_bytes(&call->args), &argc)[1];
+    struct bytes key = key_encode(&clients->arena, call->database, name);
+    struct causal_token_binding binding = clients_token_binding(clients, key);
+
+    return causal_token_encode_context(&binding, dots, count, &clients->arena, token);
+}
+
+static bool has_dot(const struct seen_dot *dots, uint32_t count, struct dot dot)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (dot_equal(dots[i].dot, dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return the dots that a read has seen, in the order in which a context that is too small for all
+ * takes them. A plain value is first, because a write can replace it without naming it. The other
+ * siblings follow from the newest to the oldest, and then the versions that clients do not see. */
+static struct seen_dot *order_dots(const struct op_result *result, struct arena *arena,
+                                   uint32_t *count)
+{
+    struct seen_dot *dots =
+        ARENA_ARRAY(arena, struct seen_dot, result->siblings_count + result->context_count);
+
+    *count = 0;
+    for (int is_causal = 0; is_causal <= 1; is_causal++) {
+        for (uint32_t i = 0; i < result->siblings_count; i++) {
+            const struct version *sibling = &result->siblings[i];
+            if (((sibling->flags & VERSION_CAUSAL) != 0) == is_causal) {
+                dots[(*count)++] = (struct seen_dot){sibling->dot, sibling->timestamp};
+            }
+        }
+    }
+    for (uint32_t i = 0; i < result->context_count; i++) {
+        if (!has_dot(dots, result->siblings_count, result->context[i].dot)) {
+            dots[(*count)++] = result->context[i];
+        }
+    }
+    return dots;
+}
+
 /* ---- RF.GET ---- */
+
+/* The client gets exactly the siblings that a write with the context replaces. */
+static void reply_read(struct call *call, struct reply *reply, const struct op_result *result)
+{
+    struct clients *clients = call->clients;
+    struct buf token = arena_buf(&clients->arena, CAUSAL_TOKEN_SIZE_MAX);
+    uint32_t count;
+    const struct seen_dot *dots = order_dots(result, &clients->arena, &count);
+    uint32_t covered_count = put_context(call, dots, count, &token);
+    uint32_t more_count = result->siblings_count - MIN(covered_count, result->siblings_count);
+
+    reply_map(reply, 2U + (more_count > 0));
+    reply_bulk_text(reply, "context");
+    reply_bulk(reply, buf_bytes(&token));
+    reply_bulk_text(reply, "siblings");
+    reply_array(reply, result->siblings_count - more_count);
+    for (uint32_t i = 0; i < result->siblings_count; i++) {
+        if (has_dot(dots, covered_count, result->siblings[i].dot)) {
+            reply_sibling(reply, result->siblings + i, clients->now.wall_ms);
+        }
+    }
+    if (more_count > 0) {
+        reply_bulk_text(reply, "more");
+        reply_integer(reply, more_count);
+    }
+}
 
 static void on_rf_get(struct call *call, uint32_t part, const struct op_result *result)
 {
-    struct clients *clients = call->clients;
-
     ASSERT(part == 0);
     if (large_read_fetch_omitted(call, OP_CAUSAL_GET, result)) {
         return;
     }
     struct reply reply = call_reply(call);
     if (outcome_check(&reply, result, false)) {
-        uint32_t argc;
-        struct bytes name = command_args_unpack(&clients->arena, buf_bytes(&call->args), &argc)[1];
-        struct bytes key = key_encode(&clients->arena, call->database, name);
-        struct causal_token_binding binding = clients_token_binding(clients, key);
-        struct buf token;
-        buf_init(&token, TEXT_SIZE_MAX);
-        causal_token_encode(&binding, result->context, result->context_count, &clients->arena,
-                            &token);
-        reply_map(&reply, 2);
-        reply_bulk_text(&reply, "context");
-        reply_bulk(&reply, buf_bytes(&token));
-        reply_bulk_text(&reply, "siblings");
-        reply_array(&reply, result->siblings_count);
-        for (uint32_t i = 0; i < result->siblings_count; i++) {
-            reply_sibling(&reply, result->siblings + i, clients->now.wall_ms);
-        }
-        buf_release(&token);
-        clients->stats.hits += result->siblings_count > 0;
-        clients->stats.misses += result->siblings_count == 0;
+        reply_read(call, &reply, result);
+        call->clients->stats.hits += result->siblings_count > 0;
+        call->clients->stats.misses += result->siblings_count == 0;
     }
     call_finish(call);
 }
@@ -105,22 +163,25 @@ enum run run_rf_get(struct invocation *in)
 /* ---- RF.SET, RF.DEL ---- */
 
 /* Parse [CONTEXT token] [EX s | PX ms | EXAT s | PXAT ms], in any order, from argv[at] onward. A
- * write without a context replaces nothing and becomes a sibling. Return false after replying with
- * an error. */
-static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, struct op *op)
+ * write without a context replaces nothing and becomes a sibling. Only RF.SET has a TTL, and
+ * RETURNCONTEXT, which sets `*returns_context`. Return false after replying with an error. */
+static bool causal_options(struct invocation *in, uint32_t at, struct op *op, bool *returns_context)
 {
+    bool is_set = op->kind == OP_CAUSAL_SET;
     enum expiry_unit unit = EXPIRY_NONE;
     struct bytes token = {NULL, 0};
     struct bytes expiry = {NULL, 0};
 
-    for (; at < in->argc; at += 2) {
-        enum expiry_unit this_unit = may_expire ? expiry_unit_of(in->argv[at]) : EXPIRY_NONE;
-        if (at + 1 < in->argc && bytes_match_option(in->argv[at], "CONTEXT")) {
-            token = in->argv[at + 1];
+    for (; at < in->argc; at++) {
+        enum expiry_unit this_unit = is_set ? expiry_unit_of(in->argv[at]) : EXPIRY_NONE;
+        if (is_set && bytes_match_option(in->argv[at], "RETURNCONTEXT")) {
+            *returns_context = true;
+        } else if (at + 1 < in->argc && bytes_match_option(in->argv[at], "CONTEXT")) {
+            token = in->argv[++at];
         } else if (at + 1 < in->argc && this_unit != EXPIRY_NONE &&
                    (unit == EXPIRY_NONE || unit == this_unit)) {
             unit = this_unit;
-            expiry = in->argv[at + 1];
+            expiry = in->argv[++at];
         } else {
             invocation_syntax_error(in);
             return false;
@@ -150,23 +211,46 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
     return true;
 }
 
+/* The context names only the new version. The client has not seen the siblings beside it. */
+static void on_written_for_context(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
+        struct buf token = arena_buf(&call->clients->arena, CAUSAL_TOKEN_SIZE_MAX);
+        const struct seen_dot written = {result->dot, result->timestamp};
+        (void)put_context(call, &written, written.dot.counter > 0, &token);
+        reply_bulk(&reply, buf_bytes(&token));
+    }
+    call_finish(call);
+}
+
 enum run run_rf_set(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_CAUSAL_SET);
+    bool returns_context = false;
 
     op.value = in->argv[2];
     op.restores = in->session->mode.bulk_load;
-    if (!operation_check_value(in, op.value.size) || !causal_options(in, 3, true, &op)) {
+    if (!operation_check_value(in, op.value.size) ||
+        !causal_options(in, 3, &op, &returns_context)) {
         return RUN_REPLIED;
     }
-    return operation_run(in, &op, outcome_on_written);
+    if (!returns_context) {
+        return operation_run(in, &op, outcome_on_written);
+    }
+    buf_clear(&in->call->args);
+    command_args_pack(&in->call->args, in->argv, 2); /* The key, without the value. */
+    return operation_run(in, &op, on_written_for_context);
 }
 
 enum run run_rf_del(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_CAUSAL_DEL);
 
-    if (!causal_options(in, 2, false, &op)) {
+    if (!causal_options(in, 2, &op, NULL)) {
         return RUN_REPLIED;
     }
     return operation_run(in, &op, outcome_on_removed);

@@ -7,10 +7,11 @@
 
 #include "redis/session/env.h"
 
-/* RF.GET key: reply with a context and all siblings. */
+/* RF.GET key: reply with a context and the siblings that it covers, which are usually all. */
 enum run run_rf_get(struct invocation *in);
-/* RF.SET key value [CONTEXT token] [EX|PX|EXAT|PXAT time]: write a version that replaces those in
- * the context. An invalid token or time, or a value over max-value-bytes, is an error. */
+/* RF.SET key value [CONTEXT token] [EX|PX|EXAT|PXAT time] [RETURNCONTEXT]: write a version that
+ * replaces those in the context, and reply with OK or with the context of that version. An invalid
+ * token or time, or a value over max-value-bytes, is an error. */
 enum run run_rf_set(struct invocation *in);
 /* RF.DEL key [CONTEXT token]: delete the versions in the context. An invalid token is an error. */
 enum run run_rf_del(struct invocation *in);

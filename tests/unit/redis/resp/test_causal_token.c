@@ -111,7 +111,7 @@ TEST(thirty_two_siblings_of_as_many_actors_fit_1_kb_of_printable_text)
 }
 END_TEST
 
-TEST(an_oversized_context_keeps_its_newest_dots)
+TEST(an_oversized_token_keeps_its_newest_dots)
 {
     struct fixture fixture;
     struct seen_dot dots[200];
@@ -144,6 +144,51 @@ TEST(an_oversized_context_keeps_its_newest_dots)
         fixture.binding.key = key_encode(&fixture.arena, 0, BYTES_LITERAL("k"));
     }
     fixture_release(&fixture);
+}
+END_TEST
+
+/* Encode a context of `count` dots of `actors_count` actors, check that it has exactly the leading
+ * dots that it claims, and return their number. */
+static uint32_t covered_count(uint32_t count, uint32_t actors_count, uint64_t first_counter)
+{
+    struct fixture fixture;
+    struct seen_dot dots[400], *back = NULL;
+    uint32_t back_count = 0;
+    uint64_t newest = 0;
+
+    fixture_init(&fixture);
+    for (uint32_t i = 0; i < count; i++) {
+        dots[i] = (struct seen_dot){
+            {UINT64_MAX - i % actors_count, first_counter + (uint64_t)i * 1000000},
+            ((uint64_t)1700000000000 + prng_below(&fixture.prng, 1000000000)) << 16};
+        newest = MAX(newest, dots[i].timestamp);
+    }
+    uint32_t covered =
+        causal_token_encode_context(&fixture.binding, dots, count, &fixture.arena, &fixture.token);
+    ck_assert_int_eq(causal_token_decode(&fixture.binding, buf_bytes(&fixture.token),
+                                         &fixture.arena, &back, &back_count),
+                     CAUSAL_TOKEN_OK);
+    ck_assert_uint_eq(back_count, covered);
+    for (uint32_t i = 0; i < back_count; i++) {
+        uint64_t index = (back[i].dot.counter - first_counter) / 1000000;
+        ck_assert_uint_lt(index, covered);
+        ck_assert(dot_equal(back[i].dot, dots[index].dot));
+        ck_assert_uint_eq(back[i].timestamp, newest);
+    }
+    fixture_release(&fixture);
+    return covered;
+}
+
+TEST(a_context_covers_exactly_the_leading_dots_that_it_counts)
+{
+    ck_assert_uint_eq(covered_count(0, 1, 1), 0);
+    ck_assert_uint_eq(covered_count(128, 4, 100000000), 128);
+    ck_assert_uint_eq(covered_count(32, 32, DOT_COUNTER_MAX / 2), 32);
+    for (uint32_t actors_count = 1; actors_count <= 400; actors_count += 7) {
+        uint32_t covered = covered_count(400, actors_count, 1);
+        ck_assert_uint_ge(covered, 32);
+        ck_assert_uint_lt(covered, 400);
+    }
 }
 END_TEST
 
@@ -223,5 +268,6 @@ TEST(a_dot_that_a_replica_reports_twice_is_encoded_once)
 
 UNIT_MAIN(a_dot_that_a_replica_reports_twice_is_encoded_once, every_context_survives_a_round_trip,
           thirty_two_siblings_of_as_many_actors_fit_1_kb_of_printable_text,
-          an_oversized_context_keeps_its_newest_dots, every_flipped_bit_is_detected,
+          an_oversized_token_keeps_its_newest_dots,
+          a_context_covers_exactly_the_leading_dots_that_it_counts, every_flipped_bit_is_detected,
           a_wrong_key_cluster_or_secret_has_its_own_error)
