@@ -1,49 +1,70 @@
 """A shopping cart in a `quorum` database: concurrent updates become siblings, and the reader merges them."""
 
 import json
+from typing import Any
 
-from client import run, unique
+from client import Client, run, unique
 
 DATABASE = 15  # The cluster must have been created with `db.15.consistency = quorum`.
+TTL_S = 30 * 24 * 3600  # A cart that nobody saves for this long disappears.
 
 
-def as_map(reply):
+def as_map(reply: list[Any]) -> dict[str, Any]:
     return dict(zip(reply[::2], reply[1::2]))
 
 
 class Cart:
     """An observed-remove set. Each addition has a unique tag, and a removal names the tags that it has seen."""
 
-    def __init__(self, client, key):
+    def __init__(self, client: Client, key: str) -> None:
         self.client, self.key = client, key
-        reply = as_map(client.call("RF.GET", key))
-        self.context = reply["context"]
-        siblings = [json.loads(as_map(sibling)["value"]) for sibling in reply["siblings"]]
-        self.siblings_count = len(siblings)
-        self.added = {tag: item for sibling in siblings for tag, item in sibling["added"].items()}
-        self.removed = {tag for sibling in siblings for tag in sibling["removed"]}
+        self.added: dict[str, str] = {}
+        self.removed: set[str] = set()
+        while self.read() > 0:
+            self.save()  # This replaces the siblings that were read, so the next read returns the others.
 
-    def items(self):
+    def read(self) -> int:
+        """Merge the stored siblings into this cart. Return how many did not fit in the reply."""
+        reply = as_map(self.client.call("RF.GET", self.key))
+        self.context = reply["context"]
+        self.siblings_count = len(reply["siblings"])
+        for sibling in reply["siblings"]:
+            state = json.loads(as_map(sibling)["value"])
+            self.added.update(state["added"])
+            self.removed.update(state["removed"])
+        return reply.get("more", 0)
+
+    def items(self) -> list[str]:
         return sorted({item for tag, item in self.added.items() if tag not in self.removed})
 
-    def add(self, item):
+    def add(self, item: str) -> None:
         self.added[unique("tag")] = item
 
-    def remove(self, item):
+    def remove(self, item: str) -> None:
         self.removed |= {tag for tag, other in self.added.items() if other == item}
 
-    def save(self):
-        """Replace the siblings that were read. A retry can add an equal sibling, which the merge absorbs."""
-        value = json.dumps({"added": self.added, "removed": sorted(self.removed)})
-        self.client.call("RF.SET", self.key, value, "CONTEXT", self.context)
+    def save(self) -> None:
+        """Replace what this device has read or saved. A retry can add an equal sibling, which a merge absorbs."""
+        added = {tag: item for tag, item in self.added.items() if tag not in self.removed}
+        value = json.dumps({"added": added, "removed": sorted(self.removed)})
+        self.context = self.client.call(
+            "RF.SET", self.key, value, "CONTEXT", self.context, "EX", TTL_S, "RETURNCONTEXT"
+        )
+
+    def check_out(self) -> list[str]:
+        """Remove and return the items that this device has seen. What another one adds meanwhile stays."""
+        bought = self.items()
+        self.removed.update(self.added)
+        self.save()
+        return bought
 
 
-def main(client):
+def main(client: Client) -> dict[str, Any]:
     key = unique("cart")
     cart = Cart(client, key)
-    cart.add("milk")
-    cart.add("tea")
-    cart.save()
+    for item in "milk", "tea":  # The second save needs no read.
+        cart.add(item)
+        cart.save()
 
     phone, laptop = Cart(client, key), Cart(client, key)  # Neither device sees the other's update.
     phone.add("eggs")
@@ -52,9 +73,11 @@ def main(client):
     laptop.add("bread")
     laptop.save()
 
-    merged = Cart(client, key)
-    merged.save()
-    return {"siblings": merged.siblings_count, "items": Cart(client, key).items()}
+    till = Cart(client, key)
+    bought = till.check_out()
+    laptop.add("jam")  # The laptop still has milk, tea and bread, and saves them again.
+    laptop.save()
+    return {"siblings": till.siblings_count, "bought": bought, "left": Cart(client, key).items()}
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ discard every third reply, so that requests which were applied are certain to be
 import collections
 import importlib.util
 import itertools
+import json
 import pathlib
 import re
 import sys
@@ -18,6 +19,7 @@ import redis
 from chaos.support.checks import check, check_equal, count
 from chaos.support.cluster import Cluster
 from chaos.support.processes import run
+from chaos.support.resp import fields, served
 from chaos.support.waiting import START_S
 from tests.support.cases import arguments, main
 
@@ -55,7 +57,7 @@ EXPECTED = {
     "rate_limiter": {"admitted of a burst of 30": 20, "seconds for 5 requests": lambda seconds: seconds >= 0.6},
     "word_count": {"totals": WORDS},
     "discovery": {"at first": ["a:80", "b:80", "c:80"], "after b has left and c has crashed": ["a:80"]},
-    "cart": {"siblings": lambda siblings: siblings >= 2, "items": ["bread", "eggs", "tea"]},
+    "cart": {"siblings": lambda siblings: siblings >= 2, "bought": ["bread", "eggs", "tea"], "left": ["jam"]},
 }
 
 
@@ -108,9 +110,27 @@ def check_recipe(name, addresses, barrier):
     print(f"ok {name}", flush=True)
 
 
+def check_carts(cluster, addresses):
+    recipe = load("cart")
+    client = Client(addresses, recipe.DATABASE)
+    cart = recipe.Cart(client, "alone")
+    for item in range(40):
+        cart.add(str(item))
+        cart.save()
+    check_equal(recipe.Cart(client, "alone").siblings_count, 1, "the siblings of a device that only saves")
+
+    with cluster[1].connect(60) as connection:  # More siblings than one context covers.
+        served(connection, "SELECT", recipe.DATABASE)
+        for tag in range(400):
+            served(connection, "RF.SET", "crowd", json.dumps({"added": {tag: str(tag)}, "removed": []}))
+        check("more" in fields(served(connection, "RF.GET", "crowd")), "one read is not enough")
+    check_equal(recipe.Cart(client, "crowd").items(), sorted(map(str, range(400))), "the items of all siblings")
+
+
 def body():
     check_equal({path.stem for path in RECIPES.glob("*.py")}, {"client", *EXPECTED}, "the recipes")
-    with Cluster(arguments().ringfort, options={"db.15.consistency": "quorum"}, long_timeout=True) as cluster:
+    options = {"db.15.consistency": "quorum", "siblings-max": 400}
+    with Cluster(arguments().ringfort, options=options, long_timeout=True) as cluster:
         addresses = [f"127.0.0.1:{node.port}" for node in cluster]
         barrier = threading.Barrier(len(EXPECTED), action=cluster[0].kill)
         with ThreadPoolExecutor(len(EXPECTED)) as pool:
@@ -120,8 +140,9 @@ def body():
 
         result = load("replay").main(ClientWithoutTokens(addresses[1:]))
         check(len(result["by position"]) > 9, "without tokens, the discarded replies cause duplicates")
+        check_carts(cluster, addresses[1:])
         output = run([sys.executable, "-B", RECIPES / "cart.py", *addresses])
-        check("items: ['bread', 'eggs', 'tea']" in output, f"a recipe runs as a script: {output}")
+        check("bought: ['bread', 'eggs', 'tea']" in output, f"a recipe runs as a script: {output}")
     count("recipes", len(EXPECTED))
 
 
