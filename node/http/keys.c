@@ -247,6 +247,9 @@ static void on_siblings(struct exchange *exchange, redisReply *const *replies)
         json_end_object(out);
     }
     json_end_array(out);
+    if (replies[0]->elements > 4) {
+        json_put_i64(out, "more", field(replies[0], "more")->integer);
+    }
     json_end_object(out);
     buf_put_u8(out, '\n');
 }
@@ -276,6 +279,13 @@ static void on_written(struct exchange *exchange, redisReply *const *replies)
         fail_not_found(exchange);
         return;
     }
+    if (exchange_parameter(exchange, "returncontext") != NULL) {
+        struct buf *out = begin_object(exchange);
+        json_put_text(out, "context", replies[0]->str);
+        json_end_object(out);
+        buf_put_u8(out, '\n');
+        return;
+    }
     (void)exchange_respond(exchange, 204, NULL);
     if (request->is_put && !is_causal) {
         exchange_set_header(exchange, "ETag",
@@ -293,6 +303,9 @@ static void start_write(struct exchange *exchange)
 
     add_write(&arguments, exchange);
     add_parameter(&arguments, exchange, "context", "CONTEXT");
+    if (exchange_parameter(exchange, "returncontext") != NULL) {
+        add(&arguments, BYTES_LITERAL("RETURNCONTEXT"));
+    }
     exchange_command(exchange, arguments.count, arguments.items);
     exchange_await(exchange, on_written);
 }
@@ -368,8 +381,8 @@ static const char *check_parameter(struct exchange *exchange,
 {
     const struct key_request *request = exchange->state;
     const char *allowed = exchange_is_read(exchange) ? "db r w sloppy raw siblings"
-                          : request->is_put          ? "db r w sloppy ttl ttl_ms context"
-                                                     : "db r w sloppy context";
+                          : request->is_put ? "db r w sloppy ttl ttl_ms context returncontext"
+                                            : "db r w sloppy context";
     struct bytes name = bytes_of(parameter->name);
     int64_t number;
 
@@ -423,6 +436,9 @@ static const char *check_request(struct exchange *exchange)
     }
     if (has_siblings && exchange_parameter(exchange, "raw") != NULL) {
         return "raw cannot be combined with siblings";
+    }
+    if (context == NULL && exchange_parameter(exchange, "returncontext") != NULL) {
+        return "returncontext needs the parameter context, which may be empty";
     }
     if (context != NULL && context[0] == '\0' && !request->is_put) {
         return "the context of a DELETE must not be empty";

@@ -47,8 +47,8 @@ function sibling(version) {
                  element("code", format.escapeBinary(shown) + (shown.length < version.value_size ? "…" : "")));
 }
 
-function siblings({ siblings: versions = [] } = {}) {
-  return versions.length < 2 ? [] : [element("h3", `${versions.length} siblings`), ...versions.map(sibling)];
+function siblings({ siblings: versions = [], more = 0 } = {}) {
+  return versions.length < 2 ? [] : [element("h3", more > 0 ? `${versions.length} of ${versions.length + more} siblings` : `${versions.length} siblings`), ...versions.map(sibling)];
 }
 
 async function showPage(key, first) {

@@ -73,6 +73,18 @@ def a_header_reports_siblings(cluster):
         check_equal(headers(key), {None}, "after a plain write")
 
 
+def a_returned_context_replaces_only_the_own_value(cluster):
+    expect(204, cluster[0], "PUT", "draft?context=&w=all", b"other", user=None)
+    context = ""
+    for i in range(4):
+        path = f"draft?context={context}&returncontext&w=all&r=one&sloppy&ttl=1000"
+        context = json.loads(expect(200, cluster[i], "PUT", path, b"%d" % i, user=None).data)["context"]
+    reply = json.loads(expect(200, cluster[0], "GET", "draft?siblings", user=None).data)
+    check_equal(([one["value"] for one in reply["siblings"]], reply.get("more")), (["3", "other"], None), "the read")
+    expect(400, cluster[0], "PUT", "draft?returncontext", b"plain", user=None)
+    expect(400, cluster[0], "DELETE", f"draft?context={context}&returncontext", user=None)
+
+
 def a_sloppy_write_needs_one_replica(cluster):
     def statuses(query):
         return {request(cluster[0], "PUT", f"key{i}?{query}", b"v", user=None).status for i in range(40)}
@@ -91,6 +103,7 @@ def body():
             the_value_and_the_ttl_are_those_of_one_write,
             a_user_without_pttl_sees_no_ttl,
             a_header_reports_siblings,
+            a_returned_context_replaces_only_the_own_value,
             a_sloppy_write_needs_one_replica,
         ]
         run_cases(cases, cluster)

@@ -1,5 +1,8 @@
 """A context covers exactly the siblings that its client has seen, however many the key has."""
 
+import json
+import urllib.request
+
 from chaos.support.checks import check, check_equal
 from chaos.support.cluster import Cluster
 from chaos.support.resp import Error, fields, served
@@ -36,6 +39,9 @@ def more_siblings_are_merged_in_rounds(cluster):
     unseen, merged = add_siblings(cluster, "crowd", COUNT), []
     with cluster[0].connect(60) as client:
         check(isinstance(client.call("RF.SET", "crowd", "further"), Error), "the key is beyond siblings-max")
+        with urllib.request.urlopen(f"http://127.0.0.1:{cluster[0].port + 2000}/v1/keys/crowd?siblings") as response:
+            page = json.load(response)
+        check_equal(len(page["siblings"]) + page["more"], COUNT, "the siblings over HTTP")
         for rounds in range(1, 10):
             context, seen, more = read(client, "crowd")
             check(set(merged) <= set(seen) <= unseen | set(merged), "no replaced sibling returns")
