@@ -291,7 +291,6 @@ static bool verify(struct import *import)
     bool is_running = loader_verify(import->loader, source);
 
     redis_client_free(source);
-    loader_report_silent_nodes(import->loader);
     return is_running && loader_tick(import->loader);
 }
 

@@ -717,7 +717,6 @@ static int restore(struct undo *undo)
     keep_alive(undo);
     bool is_done = check_one_database(undo) && restore_parts(undo) &&
                    loader_verify(undo->loader, NULL /* source */);
-    loader_report_silent_nodes(undo->loader);
     progress_clear(loader_progress(undo->loader));
     int status = is_done ? report(undo) : 1;
     map_release(&undo->existing);

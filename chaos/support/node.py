@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import subprocess
+import time
 
 from chaos.support.checks import Failed, check_equal
 from chaos.support.processes import END_WITH_PARENT, STOP_S, read_text, spawn, tail
@@ -90,7 +91,18 @@ class Node:
         self.signal(signal.SIGSTOP)
 
     def resume(self):
+        """Return once the node has run. After a long pause, it closes the connections that have input by then."""
+        waits = self.count_waits()
         self.signal(signal.SIGCONT)
+        until = time.monotonic() + 1  # A very busy node may never wait.
+        while waits and self.count_waits() == waits and time.monotonic() < until:
+            time.sleep(0.002)
+
+    def count_waits(self) -> int:
+        """Return how often the main thread has blocked, or 0 if the process is gone."""
+        with contextlib.suppress(OSError), open(f"/proc/{self.pid}/status") as status:
+            return int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", status.read(), re.MULTILINE)[1])
+        return 0
 
     def check_alive(self):
         if self.should_run and not self.is_running():

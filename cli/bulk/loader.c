@@ -2,7 +2,6 @@
 #include "cli/bulk/loader.h"
 
 #include "base/list.h"
-#include "cli/bulk/abandoned.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/key_sample.h"
 #include "cli/bulk/nodes.h"
@@ -21,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
+#include <sys/socket.h>
 
 enum {
     WINDOW_PER_NODE = 1024, /* The default of client-pipeline-max. */
@@ -57,7 +57,7 @@ struct request {
     bool must_repeat;    /* A reply of this attempt was a temporary error. */
     bool is_divisible;   /* The caller can do the same work with smaller requests. */
     bool is_probe;       /* The command is the EXISTS of loader_probe. */
-    bool only_reads;     /* A node that runs it late does no harm. */
+    bool only_reads;     /* It is no write. */
     bool was_uncertain;  /* An earlier attempt may have been applied, or may still be. */
     struct buf *refused; /* Of loader_try, or the declined entries of a batch. */
     const struct loader_answer *answer; /* Of loader_ask. */
@@ -85,7 +85,6 @@ struct loader {
     struct list open_links;
     struct list waiting;                  /* The requests that will be repeated. */
     size_t requests_count, requests_size; /* All requests that exist. */
-    struct abandoned abandoned;
     struct buf scratch;
     struct {
         struct buf entries; /* The batch that is being filled. */
@@ -427,16 +426,14 @@ static void close_link(struct loader *loader, struct link *link)
     link->client = NULL;
 }
 
-/* Keep watching a silent link if its node could still apply one of the requests a second time. */
-static void abandon_link(struct loader *loader, struct link *link)
+/* Make the close of a silent link discard its unsent requests, which are repeated elsewhere. This
+ * machine would otherwise still deliver them when the node's machine or network returns. */
+static void discard_unsent(const struct link *link)
 {
-    LIST_FOR (item, &link->requests) {
-        const struct request *request = CONTAINER_OF(item, struct request, item);
-        if (!request->has_token && !request->only_reads) {
-            abandoned_add(&loader->abandoned, redis_client_pollfd(link->client).fd, link->node);
-            return;
-        }
-    }
+    const struct linger at_once = {.l_onoff = 1};
+
+    (void)setsockopt(redis_client_pollfd(link->client).fd, SOL_SOCKET, SO_LINGER, &at_once,
+                     sizeof(at_once));
 }
 
 /* ---- Replies ---- */
@@ -574,23 +571,11 @@ static void serve_link(struct loader *loader, struct link *link, bool is_ready)
         error = redis_client_error(link->client);
     } else if (!list_empty(&link->requests) && progress_now_ms() - link->active_ms > SILENCE_MS) {
         error = "the node does not reply";
-        abandon_link(loader, link);
+        discard_unsent(link);
     }
     if (error != NULL) {
         nodes_fail(&loader->nodes, link->node, error);
         close_link(loader, link);
-    }
-}
-
-static void check_late_writes(struct loader *loader)
-{
-    int node = abandoned_drain(&loader->abandoned);
-
-    if (node >= 0 && loader->requires_order) {
-        loader_stop(loader,
-                    "%s:%d has resumed and run old commands, which may have overwritten newer "
-                    "values; empty the cluster with FLUSHALL, and start again",
-                    loader->nodes.entries[node].host, loader->nodes.entries[node].port);
     }
 }
 
@@ -600,7 +585,6 @@ bool loader_tick(struct loader *loader)
 
     if (!loader->is_stopped && now_ms - loader->tick_ms >= TICK_MS) {
         loader->tick_ms = now_ms;
-        check_late_writes(loader);
         if (loader->options.on_tick != NULL) {
             loader->options.on_tick(loader->options.context);
         }
@@ -610,7 +594,6 @@ bool loader_tick(struct loader *loader)
 
 void loader_require_order(struct loader *loader)
 {
-    check_late_writes(loader);
     loader->requires_order = true;
 }
 
@@ -1236,22 +1219,6 @@ bool loader_verify(struct loader *loader, struct redis_client *source)
     return !loader->is_stopped;
 }
 
-void loader_report_silent_nodes(struct loader *loader)
-{
-    check_late_writes(loader);
-    for (unsigned i = 0; i < loader->nodes.count; i++) {
-        if (abandoned_has(&loader->abandoned, i)) {
-            loader->failures_count += loader->requires_order;
-            warn(loader,
-                 "warning: %s:%d has left writes unanswered; if it is suspended, restart it "
-                 "instead of resuming it, or they can overwrite newer values",
-                 loader->nodes.entries[i].host, loader->nodes.entries[i].port);
-        }
-    }
-    abandoned_release(&loader->abandoned);
-    abandoned_init(&loader->abandoned);
-}
-
 /* ---- Life cycle ---- */
 
 struct loader *loader_new(const struct loader_options *options)
@@ -1263,7 +1230,6 @@ struct loader *loader_new(const struct loader_options *options)
     key_sample_init(&loader->sample);
     list_init(&loader->open_links);
     list_init(&loader->waiting);
-    abandoned_init(&loader->abandoned);
     buf_init(&loader->scratch, SIZE_MAX);
     buf_init(&loader->bulk.entries, SIZE_MAX);
     buf_init(&loader->bulk.declined, SIZE_MAX);
@@ -1299,9 +1265,7 @@ void loader_free(struct loader *loader)
     LIST_FOR_SAFE (item, after, &loader->waiting) {
         request_free(loader, CONTAINER_OF(item, struct request, item));
     }
-    loader_report_silent_nodes(loader);
     key_sample_release(&loader->sample);
-    abandoned_release(&loader->abandoned);
     buf_release(&loader->scratch);
     buf_release(&loader->bulk.entries);
     buf_release(&loader->bulk.declined);

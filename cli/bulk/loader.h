@@ -62,8 +62,7 @@ struct loader_batch {
 /* Connect to the cluster. The options' pointers are borrowed. Return NULL after printing an error.
  */
 struct loader *loader_new(const struct loader_options *options);
-/* Free the loader, and abandon the requests in flight. This calls loader_report_silent_nodes.
- * NULL is allowed. */
+/* Free the loader, and abandon the requests in flight. NULL is allowed. */
 void loader_free(struct loader *loader);
 
 /* Queue a command whose key is argv[1]. The command must be safe to repeat, and queued commands can
@@ -98,8 +97,7 @@ void loader_end_bulk(struct loader *loader);
 struct buf loader_take_declined(struct loader *loader);
 /* Wait for the replies to all queued commands. Return false if the loader has stopped. */
 MUST_CHECK bool loader_flush(struct loader *loader);
-/* Declare that keys will be written again. From now on, the loader stops if a silent node resumes
- * and runs commands that were repeated elsewhere, because they could undo later ones. */
+/* Declare that keys will be written again, as the changes of a source are followed. */
 void loader_require_order(struct loader *loader);
 
 /* Initialize an empty batch. */
@@ -152,9 +150,6 @@ void loader_check_evictions(struct loader *loader);
  * loader_require_order, a key is expected only if it exists in `source`, which is borrowed, and is
  * NULL otherwise. Return false if the loader has stopped. */
 MUST_CHECK bool loader_verify(struct loader *loader, struct redis_client *source);
-/* Warn of each silent node that could still apply writes (abandoned.h). That is a failure only
- * after loader_require_order, because the writes are otherwise the same as their repetitions. */
-void loader_report_silent_nodes(struct loader *loader);
 
 /* Print that a key was not loaded, and count it as a failure. */
 void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,

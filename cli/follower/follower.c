@@ -658,8 +658,6 @@ static bool verify(struct follower *follower)
     freeReplyObject(loader_require(loader, 0, (struct bytes[]){BYTES_LITERAL("PING")}, 1));
     bool is_running = loader_verify(loader, source) && note_failures(follower);
     redis_client_free(source);
-    loader_report_silent_nodes(loader);
-    loader_report_silent_nodes(follower->large_loader);
     return is_running && loader_tick(loader);
 }
 

@@ -9,7 +9,6 @@
 #include <netinet/tcp.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -68,17 +67,31 @@ static void backlog_unwatch(struct client *client)
     client->is_stuck = client->is_waiting = false;
 }
 
+/* Close the connection now, with the input that the core has not received. */
+static void client_drop(struct client *client)
+{
+    struct client_set *set = client->set;
+
+    (void)map_remove(&set->clients, client->id);
+    backlog_unwatch(client);
+    tcp_stream_close(&client->stream);
+    loop_defer_event(set->loop, EVENT_CLIENT_CLOSED, 1)->event.client_closed.id = client->id;
+    loop_again(set->loop);
+}
+
 /* Close the connection now, and log the reason. */
 static void client_abort(struct client *client, const char *why)
 {
-    struct client_set *set = client->set;
-    uint64_t id = client->id;
+    log_line(client->set->log, LOG_WARNING, "client %s closed: %s", client->address, why);
+    client_drop(client);
+}
 
-    log_line(set->log, LOG_WARNING, "client %s closed: %s", client->address, why);
-    (void)map_remove(&set->clients, id);
-    backlog_unwatch(client);
-    tcp_stream_close(&client->stream);
-    loop_defer_event(set->loop, EVENT_CLIENT_CLOSED, 1)->event.client_closed.id = id;
+/* The log counts the repetitions of this line, so it names no client. */
+static void log_stale_input(struct client_set *set)
+{
+    log_line(set->log, LOG_WARNING,
+             "a client connection was closed, because its commands had waited while this node was "
+             "paused or starting, and could undo later writes");
 }
 
 /* --- The backlog of a client that reads no replies, or gets none ------------------------------ */
@@ -135,6 +148,10 @@ static void backlog_deliver(struct client *client)
     size_t size = MIN(client->backlog.size - client->backlog_at, (size_t)LOOP_READ_SIZE);
     struct event event = {.type = EVENT_CLIENT_EOF, .client_eof = {.id = id}};
 
+    loop_refresh_clock(set->loop);
+    if (client->stream.is_closed) {
+        return; /* client_set_on_resume has closed it. */
+    }
     if (size > 0) {
         event.type = EVENT_CLIENT_BYTES;
         event.client_bytes =
@@ -157,11 +174,8 @@ static void backlog_deliver(struct client *client)
 static bool backlog_timed_out(struct client *client, size_t pending)
 {
     uint64_t now_ns = uv_hrtime();
-    uv_os_fd_t fd;
-    int more = 0;
     bool waits = pending >= client->last_pending && !backlog_has_space(client) &&
-                 uv_fileno((const uv_handle_t *)&client->stream.tcp, &fd) == 0 &&
-                 ioctl(fd, FIONREAD, &more) == 0 && more > 0;
+                 socket_has_input(tcp_stream_fd(&client->stream));
 
     if (!waits || client->full_since_ns == 0) {
         client->full_since_ns = waits ? now_ns : 0;
@@ -396,10 +410,10 @@ static void on_broken(struct tcp_stream *stream, const char *reason)
 static void on_bytes(struct tcp_stream *stream, struct bytes bytes)
 {
     struct client *client = client_of(stream);
-    /* A client that left while this process was paused may have retried on another node, and its
-     * old requests could overwrite newer writes. */
-    if (loop_was_paused(stream->loop) && tcp_stream_has_hung_up(stream)) {
-        on_broken(stream, "it disconnected while this node was paused");
+
+    if (loop_has_just_resumed(stream->loop)) {
+        log_stale_input(client->set);
+        client_drop(client);
         return;
     }
     ack_partial_request(stream, bytes);
@@ -484,7 +498,15 @@ static void client_open(struct tcp_stream *stream)
                           .client_open = {.id = client->id,
                                           .listener_mode = client->listener_mode,
                                           .address = client->address}};
+    int fd = tcp_stream_fd(stream);
 
+    /* With TLS, the first requests can have been read together with the end of the handshake. */
+    loop_refresh_clock(set->loop);
+    if (socket_predates_resume(set->loop, fd) && (stream->tls != NULL || socket_has_input(fd))) {
+        log_stale_input(set);
+        tcp_stream_close(stream);
+        return;
+    }
     (void)map_set(&set->clients, client->id, client);
     loop_event(set->loop, &event);
     if (map_get(&set->clients, client->id) == client) { /* The core may have refused it. */
@@ -598,6 +620,24 @@ enum err client_set_listen(struct client_set *set, const struct certificate *cer
                                        .on_accept = on_accept,
                                        .context = set};
     return set->options->host.client_listen[0] == '\0' ? OK : shared_port_open(&set->shared);
+}
+
+void client_set_on_resume(struct client_set *set)
+{
+    struct client **stale = mem_alloc_zero(set->clients.count + 1, sizeof(*stale));
+    size_t count = 0;
+
+    MAP_FOR (i, &set->clients) {
+        struct client *client = set->clients.slots[i].value;
+        if (client->backlog.size > 0 || socket_has_input(tcp_stream_fd(&client->stream))) {
+            stale[count++] = client;
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        log_stale_input(set);
+        client_drop(stale[i]);
+    }
+    mem_free(stale);
 }
 
 void client_set_share(struct client_set *set, bool can_serve)

@@ -14,7 +14,11 @@
  * that a client has left (guarantee 16). An epoll instance of this module therefore watches every
  * connection for its close, whether it is being read or not. The close cannot arrive while the
  * socket buffers are full, so a client that the core has paused, and that has got no reply for
- * 500 ms, is also read into its backlog, while all backlogs hold less than 16 MB. */
+ * 500 ms, is also read into its backlog, while all backlogs hold less than 16 MB.
+ *
+ * A paused process reads nothing, so a close may then be unable to arrive, while the client repeats
+ * its writes elsewhere. After a pause, every connection that has input from before its end is
+ * therefore closed, including those that are still to be accepted. */
 #pragma once
 
 #include "base/map.h"
@@ -61,6 +65,8 @@ int client_set_listen_on(struct client_set *set, enum listener_mode mode, const 
 /* Execute an EFFECT_CLIENT_* effect. An unknown id is ignored, since the client may have just
  * left. */
 void client_set_execute(struct client_set *set, const struct effect *effect);
+/* Close the connections that have unread input. Call when a pause of the process has ended. */
+void client_set_on_resume(struct client_set *set);
 /* Tell the port that the members of a host share whether this one can serve. Call periodically. */
 void client_set_share(struct client_set *set, bool can_serve);
 /* Stop accepting connections. */

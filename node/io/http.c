@@ -31,6 +31,7 @@ struct http_connection {
     uint64_t present_ns; /* When the client was last known to be there, by uv_hrtime. */
     bool has_left;
     bool is_suspended;
+    bool is_stale; /* It has input from before the end of a pause, as in client.h. */
 };
 
 struct request {
@@ -383,9 +384,17 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *handle, 
                                   const char *method, const char *version, const char *upload,
                                   size_t *upload_size, void **state)
 {
+    struct http *http = context;
+    const struct http_connection *connection =
+        MHD_get_connection_info(handle, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+
     MAYBE(version != NULL);
+    loop_refresh_clock(http->loop);
+    if (connection->is_stale) {
+        return MHD_NO;
+    }
     if (*state == NULL) {
-        *state = request_new(context, handle, method, path);
+        *state = request_new(http, handle, method, path);
     }
     struct request *request = *state;
     struct exchange *exchange = &request->exchange;
@@ -470,6 +479,7 @@ static void on_connection(void *context, struct MHD_Connection *connection, void
     *socket_context = it = mem_alloc_zero(1, sizeof(*it));
     it->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     it->present_ns = uv_hrtime();
+    it->is_stale = socket_predates_resume(http->loop, it->fd) && socket_has_input(it->fd);
     list_push_back(&http->connections, &it->link);
     http->connections_count++;
 }
@@ -478,6 +488,7 @@ static void run_daemon(struct http *http)
 {
     MHD_UNSIGNED_LONG_LONG wait_ms = 0;
 
+    loop_refresh_clock(http->loop);
     for (int i = 0; i < ROUNDS_MAX && MHD_run(http->daemon) == MHD_YES; i++) {
         if (MHD_get_timeout(http->daemon, &wait_ms) != MHD_YES || wait_ms > 0) {
             http->has_work = false;
@@ -551,6 +562,15 @@ void http_tick(struct http *http)
         }
     }
     http->has_work = http->daemon != NULL;
+}
+
+void http_on_resume(struct http *http)
+{
+    LIST_FOR (item, &http->connections) {
+        struct http_connection *it = CONTAINER_OF(item, struct http_connection, link);
+        it->is_stale = it->is_stale || socket_has_input(it->fd);
+    }
+    https_on_resume(&http->https);
 }
 
 static void on_ready(uv_poll_t *poll, int status, int events)

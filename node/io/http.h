@@ -59,5 +59,8 @@ void http_flush(struct http *http);
 /* Close idle connections, and end requests that have waited too long, or that may block for a
  * client that has left. Call about once a second. */
 void http_tick(struct http *http);
+/* Have the connections closed that have unread input. Call when a pause of the process has ended.
+ */
+void http_on_resume(struct http *http);
 /* Close the listener and all connections. Call before loop_release(). */
 void http_close(struct http *http);

@@ -45,9 +45,7 @@ static void on_bytes(struct tcp_stream *stream, struct bytes bytes)
     struct side *side = side_of(stream);
     struct tunnel *tunnel = side->tunnel;
 
-    /* As in client.c, a request is dropped if its client has left during a pause of the process. */
-    if (side == &tunnel->client && loop_was_paused(stream->loop) &&
-        tcp_stream_has_hung_up(stream)) {
+    if (side == &tunnel->client && loop_has_just_resumed(stream->loop)) {
         tunnel_close(tunnel);
         return;
     }
@@ -117,7 +115,8 @@ static void on_established(struct tcp_stream *stream)
     if (https->tunnels_count >= https->options.connections_max) {
         tunnel_close(CONTAINER_OF(https->tunnels.next, struct tunnel, link));
     }
-    if (uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&address, &size) != 0 ||
+    if (socket_predates_resume(https->loop, tcp_stream_fd(stream)) ||
+        uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&address, &size) != 0 ||
         socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, pair) != 0) {
         tcp_stream_close(stream);
         return;
@@ -166,6 +165,20 @@ int https_listen(struct https *https, struct loop *loop, struct log *log, const 
     uv_tcp_init(&loop->uv, &https->listener);
     https->listener.data = https;
     return socket_listen(loop, &https->listener, address, on_accept);
+}
+
+void https_on_resume(struct https *https)
+{
+    if (https->loop == NULL) {
+        return;
+    }
+    LIST_FOR_SAFE (item, after, &https->tunnels) {
+        struct tunnel *tunnel = CONTAINER_OF(item, struct tunnel, link);
+        if (socket_has_input(tcp_stream_fd(&tunnel->client.stream)) ||
+            tcp_stream_pending(&tunnel->server.stream) > 0) {
+            tunnel_close(tunnel);
+        }
+    }
 }
 
 void https_close(struct https *https)

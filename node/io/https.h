@@ -32,5 +32,7 @@ struct https {
 /* Listen on `address`. All pointers are borrowed. Return 0 or a libuv error. */
 MUST_CHECK int https_listen(struct https *https, struct loop *loop, struct log *log,
                             const char *address, struct https_options options);
+/* Close the connections that have input for libmicrohttpd. Call when a pause has ended. */
+void https_on_resume(struct https *https);
 /* Close the listener, if there is one, and all connections. Call before loop_release(). */
 void https_close(struct https *https);

@@ -10,37 +10,27 @@ enum {
     DEFERRED_KEEP_SIZE = 1024, /* Buffer memory that a slot for a deferred event keeps. */
     SLICES_MAX = 10,           /* A slice grows to at most this multiple of LOOP_SLICE_MS. */
     STALE_CLOCK_MS = 100,      /* Read the clock again before input if its value is this old. */
-    PAUSE_MS = 500,            /* A delay of this length means that the process was paused. */
-    AFTER_PAUSE_MS = 1000,     /* For this long after a pause, input may be stale. */
 };
 
 static const uint64_t SLICE_NS = LOOP_SLICE_MS * NS_PER_MS;
 static const int64_t SPARE_NS_MAX = 20 * NS_PER_MS; /* Older idle or busy time is forgotten. */
 
-/* End the slice that began at `began_ns`, and detect a pause. Return the time. */
+/* End the slice that began at `began_ns`, and return the time. */
 static uint64_t slice_end(struct loop *loop, uint64_t began_ns)
 {
     uint64_t now_ns = uv_hrtime();
 
     loop->slice_ns_max = MAX(loop->slice_ns_max, now_ns - began_ns);
     loop->is_time_fresh = false;
-    if (now_ns - began_ns >= PAUSE_MS * NS_PER_MS) {
-        loop->resumed_ms = now_ns / NS_PER_MS;
-    }
     if (loop->callbacks.on_slice_end != NULL) {
         loop->callbacks.on_slice_end(loop->callbacks.context);
     }
     return now_ns;
 }
 
-bool loop_was_paused(struct loop *loop)
+bool loop_has_just_resumed(const struct loop *loop)
 {
-    uint64_t now_ms = uv_now(&loop->uv);
-
-    if (loop->deadline_ms < now_ms && now_ms - loop->deadline_ms >= PAUSE_MS) {
-        loop->resumed_ms = now_ms;
-    }
-    return loop->resumed_ms != 0 && now_ms < loop->resumed_ms + AFTER_PAUSE_MS;
+    return loop->resumed_ns == loop->now_ns;
 }
 
 static void on_iteration_end(uv_prepare_t *handle)
@@ -52,6 +42,8 @@ static void on_iteration_end(uv_prepare_t *handle)
     uv_idle_stop(&loop->again);
     loop->callbacks.on_iteration_end(loop->callbacks.context);
     loop->polled_ns = slice_end(loop, began_ns);
+    int timeout_ms = uv_backend_timeout(&loop->uv);
+    loop->poll_max_ns = (uint64_t)MAX(timeout_ms, 0) * NS_PER_MS;
 }
 
 static void on_again(uv_idle_t *handle)
@@ -89,7 +81,6 @@ bool loop_may_accept(struct loop *loop, uv_stream_t *listener, uv_connection_cb 
 static void on_deadline(uv_timer_t *handle)
 {
     struct loop *loop = handle->data;
-    (void)loop_was_paused(loop);
     loop->deadline_ms = UINT64_MAX; /* The next on_iteration_end checks the clock. */
 }
 
@@ -98,6 +89,7 @@ void loop_init(struct loop *loop, struct loop_callbacks callbacks)
     memset(loop, 0, sizeof(*loop));
     loop->callbacks = callbacks;
     loop->deadline_ms = UINT64_MAX;
+    loop->now_ns = uv_hrtime();
     loop->read_buffer = mem_alloc(LOOP_READ_SIZE);
     buf_init(&loop->plaintext, SIZE_MAX);
     list_init(&loop->unflushed);
@@ -153,21 +145,33 @@ static void count_spare_time(struct loop *loop)
     int64_t spare_ns = MAX(loop->spare_ns - busy_ns, -SPARE_NS_MAX) + idle_ns;
 
     loop->spare_ns = MIN(spare_ns, SPARE_NS_MAX);
+    loop->woken_before_ns = loop->woken_ns;
     loop->woken_ns = loop->now_ns;
     loop->polled_ns = 0;
+}
+
+static void read_clocks(struct loop *loop)
+{
+    uint64_t due_ns = loop->now_ns + (loop->polled_ns != 0 ? loop->poll_max_ns : 0);
+    struct timespec wall;
+
+    clock_gettime(CLOCK_REALTIME, &wall);
+    loop->wall_ms = (int64_t)wall.tv_sec * 1000 + wall.tv_nsec / (long)NS_PER_MS;
+    loop->now_ns = uv_hrtime();
+    loop->is_time_fresh = true;
+    if (loop->polled_ns != 0) {
+        count_spare_time(loop);
+    }
+    if (loop->now_ns > due_ns + LOOP_PAUSE_MS * NS_PER_MS && loop->callbacks.on_resume != NULL) {
+        loop->resumed_ns = loop->now_ns;
+        loop->callbacks.on_resume(loop->callbacks.context);
+    }
 }
 
 void loop_stamp(struct loop *loop, struct event *event)
 {
     if (!loop->is_time_fresh) {
-        struct timespec wall;
-        clock_gettime(CLOCK_REALTIME, &wall);
-        loop->wall_ms = (int64_t)wall.tv_sec * 1000 + wall.tv_nsec / (long)NS_PER_MS;
-        loop->now_ns = uv_hrtime();
-        loop->is_time_fresh = true;
-        if (loop->polled_ns != 0) {
-            count_spare_time(loop);
-        }
+        read_clocks(loop);
     }
     event->spare_us = (uint32_t)((uint64_t)MAX(loop->spare_ns, (int64_t)0) / NS_PER_US);
     event->now_ns = loop->now_ns;
@@ -274,6 +278,9 @@ void loop_refresh_clock(struct loop *loop)
 {
     if (loop->is_time_fresh && uv_hrtime() - loop->now_ns >= STALE_CLOCK_MS * NS_PER_MS) {
         slice_end(loop, loop->now_ns);
+    }
+    if (!loop->is_time_fresh) {
+        read_clocks(loop);
     }
 }
 

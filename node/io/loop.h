@@ -6,7 +6,11 @@
  *
  * One poll can produce thousands of callbacks, which take seconds on a busy machine. The loop
  * therefore divides them into slices and calls on_slice after LOOP_SLICE_MS. If on_slice takes
- * longer than that, the next slice is as long, so that the callbacks get half of the time. */
+ * longer than that, the next slice is as long, so that the callbacks get half of the time.
+ *
+ * If the clock has advanced by over LOOP_PAUSE_MS more than a poll could wait, the process was
+ * paused. The time from loop_init() to the first event counts too, because the ports are open while
+ * the store is recovered. */
 #pragma once
 
 #include "base/list.h"
@@ -27,6 +31,9 @@ struct loop_callbacks {
     void (*on_slice)(void *context);
     /* A slice or an iteration has ended. May be NULL. */
     void (*on_slice_end)(void *context);
+    /* A pause has ended, and no event has been delivered since. The function may close streams and
+     * defer events. May be NULL. */
+    void (*on_resume)(void *context);
 };
 
 /* An event that arose while effects were executed. It is queued because steps do not nest. */
@@ -54,7 +61,7 @@ struct loop {
     unsigned accepted_count; /* Connections accepted in this poll. */
     uv_timer_t deadline;
     uint64_t deadline_ms;   /* Expiry of `deadline` in uv_now() time, or UINT64_MAX. */
-    uint64_t resumed_ms;    /* End of the last pause of this process, or 0. */
+    uint64_t resumed_ns;    /* End of the last pause of this process, or 0. */
     unsigned overdue_count; /* Deadlines that had already passed, since the last event. */
     uv_timer_t closing_timer;
     struct list closing;   /* Streams after tcp_stream_end(), earliest deadline first. */
@@ -65,6 +72,8 @@ struct loop {
     uint64_t now_ns;
     int64_t wall_ms;
     uint64_t woken_ns, polled_ns; /* The end of the last poll, and the start of the next or 0. */
+    uint64_t poll_max_ns;         /* The timeout of the poll that begins at `polled_ns`. */
+    uint64_t woken_before_ns;     /* The end of the poll before the last. */
     int64_t spare_ns;             /* The balance of idle and busy time; see loop_stamp. */
     bool waits_for_disk;          /* Set by on_iteration_end: the next poll is not idle time. */
     uint64_t on_slice_ns;         /* Duration of the last on_slice. */
@@ -80,6 +89,7 @@ enum {
     LOOP_READ_NOW_SIZE = 16 * 1024,
     LOOP_SMALL_WRITE = 16 * 1024, /* Output up to this size is flushed first. */
     LOOP_SLICE_MS = 10,
+    LOOP_PAUSE_MS = 2000,
     LOOP_OVERDUE_MAX = 8,
     LOOP_ACCEPTS_MAX = 256,
     STREAM_END_MS = 1000
@@ -116,10 +126,10 @@ struct event *loop_next_deferred(struct loop *loop);
  * next iteration at once, but only LOOP_OVERDUE_MAX times between two events, so that a timer which
  * is always due does not occupy a core. */
 void loop_deadline(struct loop *loop, uint64_t deadline_ns);
-/* Return whether the process was paused until recently, so that input may be stale. */
-bool loop_was_paused(struct loop *loop);
-/* Read the clocks again if they are stale, so that input which arrived during a pause does not get
- * a timestamp from before it. */
+/* Return whether the current slice is the first after a pause, so that its input is from before. */
+bool loop_has_just_resumed(const struct loop *loop);
+/* Read the clocks if this slice has not done so, or if they are stale. This detects a pause, so it
+ * must precede the use of a client's input. */
 void loop_refresh_clock(struct loop *loop);
 /* Return whether `on_accept`, the caller, may accept the listener's connection now. libuv 1.44
  * accepts until the backlog is empty, so a flood of connections would keep a poll from ever ending.

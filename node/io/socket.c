@@ -7,6 +7,7 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 enum { LISTEN_BACKLOG = 1024 };
@@ -165,6 +166,23 @@ uint64_t socket_silent_ns(int fd, uint64_t unknown_ns)
         return unknown_ns;
     }
     return MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) * NS_PER_MS;
+}
+
+bool socket_has_input(int fd)
+{
+    int size = 0;
+
+    return ioctl(fd, FIONREAD, &size) == 0 && size > 0;
+}
+
+bool socket_predates_resume(const struct loop *loop, int fd)
+{
+    enum { TICK_MS = 10 }; /* The kernel's times can be too long by one of its ticks. */
+    struct tcp_info info = {0};
+    socklen_t size = sizeof(info);
+
+    return loop->resumed_ns != 0 && getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
+           info.tcpi_last_data_sent > (uv_hrtime() - loop->resumed_ns) / NS_PER_MS + TICK_MS;
 }
 
 void socket_address_text(const struct sockaddr *address, char text[64])

@@ -32,6 +32,12 @@ int socket_try_listen(const char *address);
 /* Return the time since a TCP socket has received its last packet, in ns. If the other side has
  * closed the connection, that is the age of the close. Return `unknown_ns` for another socket. */
 uint64_t socket_silent_ns(int fd, uint64_t unknown_ns);
+/* Return whether a socket has unread input. */
+bool socket_has_input(int fd);
+/* Return whether a TCP socket has sent no data since the last pause of the process ended, and is
+ * older than that. For a new connection, this means that it has waited through a part of the pause.
+ * Return false for another socket. */
+bool socket_predates_resume(const struct loop *loop, int fd);
 /* Write an IP address and its port. An IPv4-mapped address is shown as IPv4. */
 void socket_address_text(const struct sockaddr *address, char text[64]);
 /* Write the remote address, such as "127.0.0.1:51234" or "[::1]:51234", or "unknown". */

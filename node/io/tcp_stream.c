@@ -174,6 +174,9 @@ static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
     }
     loop_refresh_clock(stream->loop);
     stream->loop->syscalls_read++;
+    if (stream->is_closed) {
+        return; /* on_resume has closed it. */
+    }
     if (size == UV_EOF && stream->callbacks->on_eof != NULL && !stream->is_closing &&
         stream->handshake == NULL) {
         stream->has_eof = true;
@@ -414,11 +417,18 @@ void tcp_stream_continue_handshake(struct tcp_stream *stream)
     }
 }
 
+int tcp_stream_fd(const struct tcp_stream *stream)
+{
+    uv_os_fd_t fd;
+
+    return uv_fileno((const uv_handle_t *)&stream->tcp, &fd) == 0 ? fd : -1;
+}
+
 bool tcp_stream_has_hung_up(const struct tcp_stream *stream)
 {
-    struct pollfd it = {.events = POLLRDHUP};
+    struct pollfd it = {.fd = tcp_stream_fd(stream), .events = POLLRDHUP};
 
-    return uv_fileno((const uv_handle_t *)&stream->tcp, &it.fd) == 0 && poll(&it, 1, 0) > 0;
+    return poll(&it, 1, 0) > 0;
 }
 
 enum err tcp_stream_send(struct tcp_stream *stream, struct bytes bytes)

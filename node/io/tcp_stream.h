@@ -78,6 +78,8 @@ void tcp_stream_start_tls(struct tcp_stream *stream, struct tls_session *session
                           struct tcp_stream_handshake *handshake);
 /* Process the input that on_readable has announced, and resume reading. This may call on_done. */
 void tcp_stream_continue_handshake(struct tcp_stream *stream);
+/* Return the socket, or -1 if the stream has none. */
+int tcp_stream_fd(const struct tcp_stream *stream);
 /* Return whether the other side has closed or reset the connection, even behind unread input. */
 bool tcp_stream_has_hung_up(const struct tcp_stream *stream);
 /* Copy `bytes` to the output, which is written by loop_flush(). Return ERR_TOO_LARGE, and queue
