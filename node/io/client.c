@@ -49,6 +49,7 @@ struct client {
     bool is_waiting;          /* The client is paused, and WAITING_MS have passed since then. */
     uint64_t full_since_ns;   /* Start of the time for which the backlog has been full, or 0. */
     bool has_eof;             /* EOF follows the backlog. */
+    bool has_hung_up;         /* The core has been told of a close or a reset. */
 };
 
 static struct client *client_of(struct tcp_stream *stream)
@@ -307,7 +308,36 @@ static bool backlog_append_eof(struct client *client)
 
 /* --- Clients that leave ----------------------------------------------------------------------- */
 
-/* Tell the core of all closes that have arrived. Each connection is reported once. */
+static void report_hang_up(struct client *client, bool is_reset)
+{
+    struct loop *loop = client->set->loop;
+    int fd = tcp_stream_fd(&client->stream);
+    uint64_t idle_ns = socket_idle_ns(fd);
+    uint64_t age_ns = socket_silent_ns(fd, 0 /* unknown_ns */);
+
+    if (is_reset) {
+        /* The kernel records no time for a reset, but the previous poll would have reported it. */
+        uint64_t unpolled_ns = uv_hrtime() - loop->woken_before_ns;
+        age_ns = MIN(age_ns, unpolled_ns);
+    } else {
+        /* A reset may follow. A keepalive probe must not provoke it while the commands still run.
+         */
+        struct epoll_event errors = {.events = EPOLLONESHOT, .data.u64 = client->id};
+        (void)epoll_ctl(client->set->hang_ups_fd, EPOLL_CTL_MOD, fd, &errors);
+        (void)uv_tcp_keepalive(&client->stream.tcp, 0, 0);
+    }
+    struct event event = {
+        .type = EVENT_CLIENT_HUNG_UP,
+        .client_hung_up = {.id = client->id, .age_ns = age_ns, .is_reset = is_reset}};
+    /* After an orderly close, the time until the reset says nothing about the client. */
+    if (!client->has_hung_up) {
+        event.client_hung_up.silent_ns = idle_ns - MIN(age_ns, idle_ns);
+    }
+    client->has_hung_up = true;
+    loop_event(loop, &event);
+}
+
+/* Tell the core of all closes and resets that have arrived. Each is reported once. */
 static void report_hang_ups(struct client_set *set)
 {
     struct epoll_event ready[HANG_UPS_PER_CALL];
@@ -316,13 +346,10 @@ static void report_hang_ups(struct client_set *set)
     do {
         count = epoll_wait(set->hang_ups_fd, ready, HANG_UPS_PER_CALL, 0 /* timeout */);
         for (int i = 0; i < count; i++) {
-            const struct client *client = map_get(&set->clients, ready[i].data.u64);
-            uv_os_fd_t fd;
-            if (client != NULL && uv_fileno((const uv_handle_t *)&client->stream.tcp, &fd) == 0) {
-                struct event event = {
-                    .type = EVENT_CLIENT_HUNG_UP,
-                    .client_hung_up = {client->id, socket_silent_ns(fd, 0 /* unknown_ns */)}};
-                loop_event(set->loop, &event);
+            loop_refresh_clock(set->loop);
+            struct client *client = map_get(&set->clients, ready[i].data.u64);
+            if (client != NULL) {
+                report_hang_up(client, (ready[i].events & (EPOLLERR | EPOLLHUP)) != 0);
             }
         }
     } while (count == HANG_UPS_PER_CALL);
@@ -507,6 +534,7 @@ static void client_open(struct tcp_stream *stream)
         tcp_stream_close(stream);
         return;
     }
+    stream->outlives_reset = true;
     (void)map_set(&set->clients, client->id, client);
     loop_event(set->loop, &event);
     if (map_get(&set->clients, client->id) == client) { /* The core may have refused it. */

@@ -16,6 +16,9 @@
  * socket buffers are full, so a client that the core has paused, and that has got no reply for
  * 500 ms, is also read into its backlog, while all backlogs hold less than 16 MB.
  *
+ * A reset is handled like a close: the core still gets the requests that have arrived, and closes
+ * the connection when they have run. Their replies are discarded.
+ *
  * A paused process reads nothing, so a close may then be unable to arrive, while the client repeats
  * its writes elsewhere. After a pause, every connection that has input from before its end is
  * therefore closed, including those that are still to be accepted. */

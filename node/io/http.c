@@ -114,7 +114,8 @@ static struct event hang_up_of(const struct request *request)
 {
     return (struct event){
         .type = EVENT_CLIENT_HUNG_UP,
-        .client_hung_up = {request->session, uv_hrtime() - request->connection->present_ns}};
+        .client_hung_up = {request->session,
+                           .age_ns = uv_hrtime() - request->connection->present_ns}};
 }
 
 /* Pass the queued commands to the session, which the first call opens. */

@@ -157,15 +157,28 @@ enum socket_place socket_place_of(const char *address, char numeric[64])
     return try_bind(&found, SOCK_DGRAM) == 0 ? SOCKET_THIS_MACHINE : SOCKET_OTHER_MACHINE;
 }
 
+static bool get_tcp_info(int fd, struct tcp_info *info)
+{
+    socklen_t size = sizeof(*info);
+
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &size) == 0;
+}
+
 uint64_t socket_silent_ns(int fd, uint64_t unknown_ns)
 {
-    struct tcp_info info = {0};
-    socklen_t size = sizeof(info);
+    struct tcp_info info;
 
-    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) {
+    if (!get_tcp_info(fd, &info)) {
         return unknown_ns;
     }
     return MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) * NS_PER_MS;
+}
+
+uint64_t socket_idle_ns(int fd)
+{
+    struct tcp_info info;
+
+    return get_tcp_info(fd, &info) ? info.tcpi_last_data_recv * NS_PER_MS : 0;
 }
 
 bool socket_has_input(int fd)
@@ -178,10 +191,9 @@ bool socket_has_input(int fd)
 bool socket_predates_resume(const struct loop *loop, int fd)
 {
     enum { TICK_MS = 10 }; /* The kernel's times can be too long by one of its ticks. */
-    struct tcp_info info = {0};
-    socklen_t size = sizeof(info);
+    struct tcp_info info;
 
-    return loop->resumed_ns != 0 && getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
+    return loop->resumed_ns != 0 && get_tcp_info(fd, &info) &&
            info.tcpi_last_data_sent > (uv_hrtime() - loop->resumed_ns) / NS_PER_MS + TICK_MS;
 }
 

@@ -32,6 +32,8 @@ int socket_try_listen(const char *address);
 /* Return the time since a TCP socket has received its last packet, in ns. If the other side has
  * closed the connection, that is the age of the close. Return `unknown_ns` for another socket. */
 uint64_t socket_silent_ns(int fd, uint64_t unknown_ns);
+/* Return the time since a TCP socket has received its last data, in ns, or 0 for another socket. */
+uint64_t socket_idle_ns(int fd);
 /* Return whether a socket has unread input. */
 bool socket_has_input(int fd);
 /* Return whether a TCP socket has sent no data since the last pause of the process ended, and is

@@ -22,6 +22,14 @@ static void part_free(struct tcp_stream_part *part)
     }
 }
 
+static void free_parts(struct tcp_stream *stream)
+{
+    LIST_FOR_SAFE (link, after, &stream->parts) {
+        part_free(CONTAINER_OF(link, struct tcp_stream_part, link));
+    }
+    stream->parts_size = 0;
+}
+
 static void put_part(struct tcp_stream *stream, struct refbuf *share, struct bytes bytes)
 {
     struct tcp_stream_part *part = mem_alloc_zero(1, sizeof(*part));
@@ -48,9 +56,7 @@ static void on_stream_closed(uv_handle_t *handle)
     buf_release(&stream->ciphertext);
     tls_session_free(stream->tls);
     part_free(stream->writing_part);
-    LIST_FOR_SAFE (link, after, &stream->parts) {
-        part_free(CONTAINER_OF(link, struct tcp_stream_part, link));
-    }
+    free_parts(stream);
     stream->callbacks->on_released(stream);
 }
 
@@ -74,6 +80,12 @@ static void stream_fail(struct tcp_stream *stream, const char *reason)
             stream->callbacks->on_broken(stream, reason);
         }
     }
+}
+
+static bool is_tolerated_reset(const struct tcp_stream *stream, ssize_t error)
+{
+    return stream->outlives_reset && !stream->is_closing && !stream->is_closed &&
+           (error == UV_ECONNRESET || error == UV_EPIPE);
 }
 
 static void stream_break(struct tcp_stream *stream, int error)
@@ -177,8 +189,8 @@ static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
     if (stream->is_closed) {
         return; /* on_resume has closed it. */
     }
-    if (size == UV_EOF && stream->callbacks->on_eof != NULL && !stream->is_closing &&
-        stream->handshake == NULL) {
+    if ((size == UV_EOF || is_tolerated_reset(stream, size)) && stream->callbacks->on_eof != NULL &&
+        !stream->is_closing && stream->handshake == NULL) {
         stream->has_eof = true;
         tcp_stream_read(stream, false);
         stream->callbacks->on_eof(stream);
@@ -213,6 +225,18 @@ static void stream_drained(struct tcp_stream *stream)
     }
 }
 
+static void on_write_error(struct tcp_stream *stream, int error)
+{
+    if (!is_tolerated_reset(stream, error)) {
+        stream_break(stream, error);
+        return;
+    }
+    free_parts(stream);
+    buf_clear_shrink(&stream->out, OUT_KEEP_SIZE);
+    buf_clear_shrink(&stream->ciphertext, OUT_KEEP_SIZE);
+    stream_drained(stream);
+}
+
 static void on_write(uv_write_t *write, int status)
 {
     struct tcp_stream *stream = write->data;
@@ -221,14 +245,14 @@ static void on_write(uv_write_t *write, int status)
     part_free(stream->writing_part);
     stream->writing_part = NULL;
     if (status < 0) {
-        stream_break(stream, status);
+        on_write_error(stream, status);
         return;
     }
     stream_drained(stream);
     flush_later(stream); /* More output may be waiting. */
 }
 
-/* Write without blocking. Return the bytes written, or SIZE_MAX if the stream broke. */
+/* Write without blocking. Return the bytes written, or SIZE_MAX if the output is lost. */
 static size_t write_now(struct tcp_stream *stream, struct bytes bytes)
 {
     uv_buf_t buffer = uv_buf_init((char *)bytes.data, (unsigned)bytes.size);
@@ -236,7 +260,7 @@ static size_t write_now(struct tcp_stream *stream, struct bytes bytes)
 
     stream->loop->syscalls_write++;
     if (written < 0 && written != UV_EAGAIN) {
-        stream_break(stream, written);
+        on_write_error(stream, written);
         return SIZE_MAX;
     }
     return written < 0 ? 0 : (size_t)written;
@@ -252,7 +276,7 @@ static void write_later(struct tcp_stream *stream, struct bytes bytes)
     int result = uv_write(&stream->write, (uv_stream_t *)&stream->tcp, &buffer, 1, on_write);
     if (result != 0) {
         stream->is_writing = false;
-        stream_break(stream, result);
+        on_write_error(stream, result);
     }
 }
 

@@ -64,6 +64,9 @@ struct tcp_stream {
     bool is_reading, is_writing, is_closing, is_shut, is_broken, is_closed;
     bool holds_input; /* Decrypted input waits for a callback, so no more may be read. */
     bool has_eof;     /* The other side has shut down its sending half. */
+    /* The user may set this after the handshake. A reset then does not break the stream: the output
+     * is discarded, and on_eof follows the input that has arrived. */
+    bool outlives_reset;
 };
 
 /* Initialise an unconnected stream; the caller then accepts or connects stream->tcp. `out_max`

@@ -542,8 +542,8 @@ static uint32_t term_ms_of(const struct env *env, const struct op *op, uint32_t 
     if (op->cutoff == NULL || op->step == OP_STEP_QUERY || !op_is_write(op->kind)) {
         return 0;
     }
-    uint64_t end_ns =
-        MIN(op->cutoff->at_ns, cutoff_after_ns(env->now.ns, env->config->request_timeout_ms));
+    uint64_t end_ns = MIN(cutoff_term_end_ns(op->cutoff),
+                          cutoff_after_ns(env->now.ns, env->config->request_timeout_ms));
     uint64_t term_ms = 1 + (end_ns - MIN(end_ns, env->now.ns)) / NS_PER_MS;
 
     return term_ms < timeout_ms ? (uint32_t)term_ms : 0;

@@ -7,8 +7,9 @@
  *
  * Each attempt is an ordinary transaction (redis/types/blocking.h), and wait_queue.h decides when
  * one starts. A waiting call is exclusive and has no operation in flight. Whatever ends a wait
- * during an attempt takes effect only if that attempt finds nothing. If the client has disconnected
- * during an attempt that took elements, they are put back. Pure. */
+ * during an attempt takes effect only if that attempt finds nothing. When the client leaves, an
+ * attempt is stopped unless its commit has begun. What it takes then is lost with the reply. Pure.
+ */
 #pragma once
 
 #include "redis/session/env.h"

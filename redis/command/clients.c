@@ -307,13 +307,14 @@ void clients_on_ended(struct clients *clients, struct now now, uint64_t client)
     }
 }
 
-void clients_on_hung_up(struct clients *clients, struct now now, uint64_t client, uint64_t age_ns)
+void clients_on_hung_up(struct clients *clients, struct now now, uint64_t client,
+                        struct hang_up hang_up)
 {
     struct session *session = sessions_find(clients, client);
 
     if (session != NULL) {
         enter(clients, now);
-        lifecycle_on_left(session, now.ns - MIN(age_ns, now.ns), true /* wants_replies */);
+        lifecycle_on_left(session, hang_up);
         leave(clients);
     }
 }
@@ -494,6 +495,7 @@ void clients_on_stats(struct clients *clients, struct now now)
     login_on_stats(clients);
     symptoms_sample(clients);
     activity_on_stats(clients);
+    calls_log_cut_off(clients);
 }
 
 uint32_t clients_symptoms(const struct clients *clients, struct now now)

@@ -25,6 +25,7 @@
 #pragma once
 
 #include "quorum/env/io.h"
+#include "quorum/record/cutoff.h"
 #include "redis/host/cluster_view.h"
 
 struct clients;
@@ -50,9 +51,10 @@ void clients_on_blocked(struct clients *clients, struct now now, uint64_t client
  * closes.
  */
 void clients_on_ended(struct clients *clients, struct now now, uint64_t client);
-/* Report that the client has closed at least its sending side, `age_ns` ago. Bytes that it has sent
- * before may still follow. */
-void clients_on_hung_up(struct clients *clients, struct now now, uint64_t client, uint64_t age_ns);
+/* Report that the client has closed at least its sending side. Bytes that it has sent before may
+ * still follow, and then the end of the stream. */
+void clients_on_hung_up(struct clients *clients, struct now now, uint64_t client,
+                        struct hang_up hang_up);
 /* Report that a connection is gone. Its operations in flight continue. */
 void clients_on_closed(struct clients *clients, struct now now, uint64_t client);
 /* Return true if the connection is open. */

@@ -69,7 +69,8 @@
      "enabled<=on:ON|=off:OFF>", PATH_HANDLER, run_client_flag, 1},
     {"client|pause", -3, {NONE}, "admin noscript loading stale", "admin slow dangerous connection",
      0, 0, 0, NULL, "", "2.9.50", "connection",
-     "Delays all commands, or only writes, on this node for some milliseconds.",
+     "Delays all commands, or only writes, on this node for some milliseconds. A cluster of "
+     "several members requires the last argument LOCAL.",
      "timeout:integer [mode<=write:WRITE|=all:ALL>@6.2.0]", PATH_HANDLER, run_client_pause, 0},
     {"client|reply", 3, {EXCLUSIVE, MONITOR_AFTER}, "noscript loading stale",
      "slow connection", 0, 0, 0, NULL, "", "3.2.0", "connection",

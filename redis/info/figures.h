@@ -141,6 +141,10 @@
     MEMBER(requests_shed, clients.shed, COUNTER, RINGFORT, "ringfort_requests_shed_total", \
         "Requests that were refused because of overload, or dropped because their client had " \
         "left the queue.") \
+    MEMBER(commands_cut_off, clients.cut_off, COUNTER, RINGFORT, \
+        "ringfort_commands_cut_off_total", \
+        "Commands that were not applied because their client had closed its connection, and its " \
+        "cut-off had passed.") \
     \
     TITLE("Clients") \
     SAMPLED(connections, sessions_count(clients), GAUGE, NONE, "ringfort_client_connections", \

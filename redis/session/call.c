@@ -6,8 +6,12 @@
 #include "redis/session/key_order.h"
 #include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
+#include "redis/session/outcome.h"
 #include "redis/session/output.h"
 #include "redis/session/session.h"
+
+#include <stdio.h>
+#include <string.h>
 
 enum {
     POOL_MAX = 4096,
@@ -17,6 +21,7 @@ enum {
     FETCH_BYTES_MAX = 2 * VALUE_RECORD_MAX, /* No further fetch begins beyond this sum, */
     FETCH_MEMORY_DIVISOR = 32,              /* or beyond this part of memory-bytes. */
     TYPICAL_DECAY = 8,                      /* typical_bytes loses an eighth with each call. */
+    CUT_OFF_LOG_S = 10,
 };
 
 struct calls {
@@ -26,6 +31,8 @@ struct calls {
     struct list awaiting_room; /* For a fetch, oldest first. They use their sleep_link. */
     uint64_t fetch_bytes;      /* Of the calls that are fetching. */
     uint32_t count, pool_count;
+    uint64_t unlogged_count, next_log_ns; /* See calls_log_cut_off. */
+    const struct command *unlogged_command;
 };
 
 static void on_timer(void *context, struct timer *timer);
@@ -445,6 +452,10 @@ void call_finish(struct call *call)
         admission_on_done(&call->ticket, call_reply_size(call));
     }
     maxmemory_on_finish(call);
+    if (call->failed && !call->needs_client &&
+        strcmp(call->clients->errors.last, ERROR_CLIENT_LEFT) == 0) {
+        calls_count_cut_off(call->clients, call->command);
+    }
     if (call->command != NULL) {
         call->clients->hooks.on_done(call);
     }
@@ -456,6 +467,7 @@ void call_finish(struct call *call)
         return;
     }
     struct session_calls *calls = &session->calls;
+    calls->finished_ns = call->clients->now.ns;
     calls->exclusive = calls->exclusive && !call->exclusive;
     calls->held_bytes += call->reply.size + call->shared_reply.size;
     calls->typical_bytes -= calls->typical_bytes / TYPICAL_DECAY;
@@ -501,22 +513,71 @@ void calls_send_held(struct session *session)
     }
 }
 
-void calls_on_cutoff(struct session *session, uint64_t at_ns)
+/* Return the cut-off of a call whose client has left. A call that has started is not stopped at
+ * once for a timeout. Neither is a deferred one, as long as its client may read the reply. */
+static uint64_t cutoff_of(const struct call *call)
+{
+    const struct session *session = call->session;
+
+    if (call->needs_client) {
+        return call->clients->now.ns;
+    }
+    if (session->departure.has_timed_out && !(call->key.deferred && session->departure.is_reset)) {
+        return session->departure.cutoff_ns;
+    }
+    return session->cutoff.at_ns;
+}
+
+void calls_on_cutoff(struct session *session)
 {
     struct keyspace *keyspace = clients_keyspace(session->clients);
 
     LIST_FOR (item, &session->calls.list) {
-        struct cutoff *cutoff = &CONTAINER_OF(item, struct call, link)->cutoff;
-        cutoff->at_ns = MIN(cutoff->at_ns, at_ns);
+        struct call *call = CONTAINER_OF(item, struct call, link);
+        struct cutoff *cutoff = &call->cutoff;
+        cutoff->at_ns = MIN(cutoff->at_ns, cutoff_of(call));
+        cutoff->pending_ns = cutoff->at_ns == UINT64_MAX ? session->cutoff.pending_ns : 0;
         cutoff->wants_replies = session->cutoff.wants_replies;
-        if (cutoff->job_id != 0) {
+        if (cutoff->job_id != 0 && cutoff->at_ns != UINT64_MAX) {
             keyspace_on_cutoff(keyspace, session->clients->now, cutoff);
         }
     }
 }
 
+void calls_count_cut_off(struct clients *clients, const struct command *command)
+{
+    clients->stats.cut_off++;
+    clients->calls->unlogged_count++;
+    if (command != NULL) {
+        clients->calls->unlogged_command = command;
+    }
+}
+
+void calls_log_cut_off(struct clients *clients)
+{
+    struct calls *calls = clients->calls;
+    const struct command *command = calls->unlogged_command;
+    char text[320];
+
+    if (calls->unlogged_count == 0 || clients->now.ns < calls->next_log_ns) {
+        return;
+    }
+    snprintf(
+        text, sizeof(text),
+        "the cut-off has stopped %llu command%s of clients that had closed their connections%s%s; "
+        "a client needs a timeout that is longer than its commands take",
+        (unsigned long long)calls->unlogged_count, calls->unlogged_count == 1 ? "" : "s",
+        command != NULL ? ", most recently " : "", command != NULL ? command->name : "");
+    clients_log(clients, LOG_WARNING, text);
+    calls->unlogged_count = 0;
+    calls->unlogged_command = NULL;
+    calls->next_log_ns = clients->now.ns + CUT_OFF_LOG_S * NS_PER_SECOND;
+}
+
 void calls_detach(struct session *session)
 {
+    bool was_abandoned = session_is_abandoned(session);
+
     LIST_FOR_SAFE (item, after, &session->calls.list) {
         struct call *call = CONTAINER_OF(item, struct call, link);
         bool is_running = !call->done && !call->key.deferred && !call->awaits_turn;
@@ -527,6 +588,9 @@ void calls_detach(struct session *session)
         call->session = NULL;
         session->clients->io.budget->abandoned += call->request_bytes;
         if (!is_running) {
+            if (!call->done && was_abandoned) {
+                calls_count_cut_off(call->clients, call->command);
+            }
             if (call->ticket.turns != NULL) {
                 admission_end_ticket(&call->ticket);
             }

@@ -40,6 +40,7 @@ struct call {
     bool done, failed;             /* The reply is complete; the reply has an error. */
     bool timed_out; /* This call, or the one before it on its key, found no quorum in time. */
     bool has_script_reply;  /* result.c: a script has chosen the reply, which can be any error. */
+    bool needs_client;      /* blocked.c: the cut-off comes as soon as the client leaves. */
     bool lacks_memory;      /* call_claim has failed. */
     bool is_fetching;       /* call_await_fetch has given it room. */
     bool awaits_turn;       /* See call_await_turn. */
@@ -137,9 +138,13 @@ void call_await_fetch(struct call *call, uint64_t size, void (*on_fetch)(struct 
 bool calls_are_held(const struct session *session);
 /* Send the large replies that have waited for the client to read, as far as it has. */
 void calls_send_held(struct session *session);
-/* Move the cut-off of the session's calls to `at_ns` if that is earlier, and pass on whether the
- * client wants replies. No call ends meanwhile. */
-void calls_on_cutoff(struct session *session, uint64_t at_ns);
+/* Pass a change of session->cutoff and session->departure on to the calls. No call ends meanwhile.
+ */
+void calls_on_cutoff(struct session *session);
+/* Count a request that the cut-off has stopped. `command` is NULL if it was not looked up. */
+void calls_count_cut_off(struct clients *clients, const struct command *command);
+/* Log the requests that have been counted since the last such line, at most once in ten seconds. */
+void calls_log_cut_off(struct clients *clients);
 /* Detach all calls from a session that is being closed. Running calls continue without a client. */
 void calls_detach(struct session *session);
 /* Free a detached call with nothing in flight, without finishing it. For shutdown. */

@@ -98,6 +98,7 @@ struct clients_stats {
     uint64_t reads, writes;  /* Buffers received from and sent to clients. */
     uint64_t evicted;        /* Connections closed to free memory. */
     uint64_t shed;           /* Requests that admission control has refused or dropped. */
+    uint64_t cut_off;        /* Commands that the cut-off of their client has stopped. */
     uint64_t expired_before; /* Versions that had expired before the last reset. */
     struct {
         uint64_t here, anywhere;

@@ -7,6 +7,7 @@
  * session->closed. Pure. */
 #pragma once
 
+#include "quorum/record/cutoff.h"
 #include "redis/session/env.h"
 
 struct session_nested;
@@ -23,15 +24,14 @@ void lifecycle_open_nested(struct session *session, struct clients *clients,
                            struct session_nested *nested, enum listener_mode listener_mode);
 /* Undo all commands that change the state of a connection, as RESET does. */
 void lifecycle_reset(struct session *session);
-/* Record that the client has left at the monotonic time `left_ns`, which gives its commands a
- * cut-off (quorum/record/cutoff.h). `wants_replies` says that it may have closed only its sending
- * side. The earliest time counts. The session stays open. */
-void lifecycle_on_left(struct session *session, uint64_t left_ns, bool wants_replies);
-/* Record that the client has left now, and wants no replies. The requests that are no calls yet are
- * cut off at once. The session stays open. */
-void lifecycle_on_gave_up(struct session *session);
+/* Record that the client has left, which gives its commands a cut-off (quorum/record/cutoff.h). The
+ * earliest one counts. If the client has waited for a reply for a second, the requests that are no
+ * calls yet are cut off at once. The session stays open. */
+void lifecycle_on_left(struct session *session, struct hang_up hang_up);
+/* Apply a change of CLIENT REPLY to the cut-off of a client that has left. */
+void lifecycle_on_reply_mode(struct session *session);
 /* Stop parsing requests, and close the connection once every call has been answered. The
- * connection of a blocked client is closed at once. */
+ * connection of a blocked or an abandoned session is closed at once. */
 void lifecycle_close_after_replies(struct session *session);
 /* Send the buffered replies and close an open connection now. Running calls continue silently. */
 void lifecycle_close(struct session *session);

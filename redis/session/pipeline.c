@@ -22,9 +22,7 @@ enum {
     RETAINED_BYTES = 4096, /* Memory that an empty input buffer keeps. */
     ARENA_RESET_BYTES = 64 * 1024,
     SLICE_NS = 10 * NS_PER_MS, /* A pipeline yields to the event loop after this time. */
-    /* A client that closes its socket after this much silence has probably timed out. */
-    GIVE_UP_NS = NS_PER_SECOND,
-    WITH_WORDS_MAX = 20, /* RF.WITH, its options and the name of the command. */
+    WITH_WORDS_MAX = 20,       /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
     RECEIVE_WAIT_TIMES = 2,      /* Of txn-max-time-ms: a request is received, and then it runs. */
     ARRIVALS_PER_WAIT = 4,       /* Arrival times are accurate to this part of queue-max-time-ms. */
@@ -130,6 +128,10 @@ static bool execute(struct session *session, size_t before, size_t size, size_t 
     input->arrived_ns = input->arrivals[0].ns;
     if (clients->args.count == 0) {
         session->mode.reply_skip = false; /* Redis counts an empty request as the skipped one. */
+        return true;
+    }
+    if (session_is_abandoned(session) && !multi_queue_is_running(session->multi)) {
+        calls_count_cut_off(clients, NULL /* command */);
         return true;
     }
     input->request_size = size;
@@ -548,13 +550,11 @@ static uint64_t silent_ns(const struct session *session)
  * request that waits for admission keeps its place, unless admission control sheds it. */
 void pipeline_on_end(struct session *session)
 {
-    if (silent_ns(session) >= GIVE_UP_NS) {
-        lifecycle_on_gave_up(session);
-    } else {
-        lifecycle_on_left(session, session->clients->now.ns, true /* wants_replies */);
+    lifecycle_on_left(session, (struct hang_up){.silent_ns = silent_ns(session)});
+    if (!session->mode.reply_off) {
+        admission_on_end(session, silent_ns(session));
+        symptoms_on_left(session);
     }
-    admission_on_end(session, silent_ns(session));
-    symptoms_on_left(session);
     /* redis-server also closes a blocked or paused client. A delayed AUTH gives up its place in the
      * queue. */
     if (session->wait.call != NULL || session->block == BLOCK_PAUSE ||

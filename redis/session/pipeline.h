@@ -14,9 +14,9 @@
  * afterwards. */
 void pipeline_on_bytes(struct session *session, struct bytes bytes);
 /* Handle the end of the client's stream: answer the complete requests, then close. If the client
- * was silent for a second before, assume that it gave up waiting, and refuse its further writes. */
+ * has waited for a reply for a second, assume that it gave up, and refuse its further writes. */
 void pipeline_on_end(struct session *session);
-/* End a session whose connection no longer exists. */
+/* End a session whose connection the IO layer has given up. */
 void pipeline_on_closed(struct session *session);
 /* Record that the client's unread output is over the limit, or with 0 that it no longer is. An
  * unauthenticated session is closed instead of being given a larger buffer. */

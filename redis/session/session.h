@@ -83,6 +83,15 @@ struct session_calls {
     uint64_t request_bytes; /* The sum of call->request_bytes. */
     uint64_t held_bytes;    /* Complete replies that wait for an older call. */
     uint64_t typical_bytes; /* A decaying maximum of value sizes. */
+    uint64_t finished_ns;   /* When a call last finished. */
+};
+
+/* How the client has left, written by lifecycle.c. */
+struct session_departure {
+    uint64_t cutoff_ns; /* UINT64_MAX while the client is there. */
+    bool has_timed_out; /* The client has probably given up waiting for a reply. */
+    bool is_reset;
+    struct timer timer; /* Follows the progress of a client without replies, or ends a reset one. */
 };
 
 /* The result of the session's last write, for WAIT and RF.FALLBACKS. Written by outcome.c. */
@@ -182,6 +191,7 @@ struct session {
     struct session_input input;
     struct session_backlog backlog;
     struct session_calls calls;
+    struct session_departure departure;
     struct session_last_write last_write;
     struct session_wait wait;
     struct session_output output;
@@ -278,6 +288,14 @@ enum receive_turn session_receive_turn(const struct session *session);
 /* Recompute session->buffer_bytes after the session's buffers have changed, and count it in the
  * memory budget. */
 void session_update_memory(struct session *session);
+
+/* Return true if the client has reset its connection and its cut-off has passed, so that no request
+ * can have an effect or a reader. */
+static inline bool session_is_abandoned(const struct session *session)
+{
+    return session->departure.is_reset &&
+           cutoff_has_passed(&session->cutoff, session->clients->now.ns);
+}
 
 /* Return true if a feature needs to see each call of the session, through the hooks. */
 static inline bool session_is_observed(const struct session *session)

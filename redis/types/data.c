@@ -183,7 +183,7 @@ static bool check_space(struct data_call *call)
 {
     struct data_context *context = call->context;
 
-    if (!call->command->traits.access.denyoom || context->is_undo) {
+    if (!call->command->traits.access.denyoom) {
         return true;
     }
     if (!call->may_use_reserve && data_is_out_of_memory(context)) {

@@ -118,7 +118,6 @@ struct data_context {
     bool cluster_mode; /* The client uses the cluster-mode listener. */
     bool monitored;    /* The client's node shows the commands of scripts to MONITOR. */
     bool is_tracked;   /* The client has tracking on, and its node wants EFFECT_TRACKED. */
-    bool is_undo;      /* The program puts back what a blocking pop has taken. */
     enum attempt attempt;
     uint32_t notify_events; /* The enum notify_class bits that are published. */
     uint64_t hits, misses;  /* Key lookups of the running command, for INFO. */

@@ -25,7 +25,7 @@ enum side_effect_kind {
      * timeout in ms; first: the group and the keys, packed; second: the command to retry, packed.
      */
     EFFECT_BLOCK,
-    EFFECT_UNDO,    /* second: the packed command that reverses a blocking pop. */
+    EFFECT_UNDO,    /* Releases before 3.0 add it to a blocking pop. It is ignored. */
     EFFECT_WRITTEN, /* first: an encoded key for which clients may be waiting. */
     EFFECT_FLUSH,   /* For the audit log of 1.0. tag: the database; first: the command's name. */
     EFFECT_EXPIRED_FIELDS, /* number: the expired hash fields that were removed. */

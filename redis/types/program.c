@@ -13,7 +13,7 @@
 #include "redis/types/runner.h"
 
 enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4, FLAG_REPORTS_WRITES = 8 };
-enum { FLAG_UNDO = 64, FLAG_TRACKED = 128 };
+enum { FLAG_TRACKED = 128 }; /* Releases before 3.0 may set the flag 64, which is ignored. */
 enum { ATTEMPT_SHIFT = 4, ATTEMPT_MASK = 3 }; /* Two bits of the flags are an enum attempt. */
 enum { SPLICED_SIZE_MIN = 512 };
 
@@ -31,7 +31,6 @@ void program_begin(struct buf *program, const struct program_header *header)
                                   (header->monitored ? FLAG_MONITORED : 0) |
                                   (header->restricted ? FLAG_RESTRICTED : 0) |
                                   (header->reports_writes ? FLAG_REPORTS_WRITES : 0) |
-                                  (header->is_undo ? FLAG_UNDO : 0) |
                                   (header->is_tracked ? FLAG_TRACKED : 0) |
                                   (int)header->attempt << ATTEMPT_SHIFT));
     buf_put_be32(program, header->notify_events);
@@ -141,7 +140,6 @@ static void begin_execution(struct execution *execution, struct bytes program, s
     context->cluster_mode = (flags & FLAG_CLUSTER_MODE) != 0;
     context->monitored = (flags & FLAG_MONITORED) != 0;
     context->attempt = (enum attempt)(flags >> ATTEMPT_SHIFT & ATTEMPT_MASK);
-    context->is_undo = (flags & FLAG_UNDO) != 0;
     context->is_tracked = (flags & FLAG_TRACKED) != 0;
     execution->reports_writes = (flags & FLAG_REPORTS_WRITES) != 0;
     context->notify_events = reader_be32(&in);

@@ -20,7 +20,6 @@ struct program_header {
     bool cluster_mode, monitored, restricted; /* See struct data_context. */
     bool reports_writes; /* The client's node has blocked clients, and wants EFFECT_WRITTEN. */
     bool is_tracked;     /* See struct data_context. */
-    bool is_undo;        /* See struct data_context. */
     enum attempt attempt;
     uint32_t notify_events;
     struct bytes user;

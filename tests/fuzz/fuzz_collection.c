@@ -33,8 +33,8 @@ enum {
     LARGE_PADDING = 400,
 };
 
-enum mark { MARK_REPLY, MARK_ABORT, MARK_PAGES, MARK_BLOCK, MARK_UNDO };
-const char *const FUZZ_MARKS[] = {"replies", "aborts", "pages", "block", "undo", NULL};
+enum mark { MARK_REPLY, MARK_ABORT, MARK_PAGES, MARK_BLOCK };
+const char *const FUZZ_MARKS[] = {"replies", "aborts", "pages", "block", NULL};
 
 /* Commands are separated by ';'. In `add`, '#' is the element's number and '@' is the element. */
 static const struct type {
@@ -250,7 +250,6 @@ static void fuzz_records(struct world *world, unsigned mode, struct bytes edits)
 static void fuzz_effects(struct world *world, struct bytes effects)
 {
     struct blocking_request request;
-    uint32_t argc;
 
     if (blocking_find_request(effects, &world->arena, &request)) {
         ASSERT(request.keys_count > 0);
@@ -259,10 +258,6 @@ static void fuzz_effects(struct world *world, struct bytes effects)
             ASSERT(request.keys[i].size <= MIN(effects.size, (size_t)KEY_USER_MAX));
         }
         fuzz_mark(MARK_BLOCK);
-    }
-    (void)command_args_unpack(&world->arena, blocking_find_undo(effects), &argc);
-    if (argc > 0) {
-        fuzz_mark(MARK_UNDO);
     }
 }
 

@@ -472,7 +472,11 @@ static void send_job(struct forward *forward, uint16_t member)
                               .txn_forward = txn_job_to_message(job, &env->step)};
     message.txn_forward.sent_ms = env->now.ns / NS_PER_MS;
     message.txn_forward.left_ms = ms_until(env, job->deadline_ns);
-    message.txn_forward.term_ms = ms_until(env, term_end_ns(env, job));
+    uint64_t end_ns = term_end_ns(env, job);
+    for (uint32_t i = 0; i < job->programs_count && !job->read_only; i++) {
+        end_ns = MIN(end_ns, cutoff_term_end_ns(job->programs[i].cutoff));
+    }
+    message.txn_forward.term_ms = ms_until(env, end_ns);
     send_message(env, member, &message);
 }
 

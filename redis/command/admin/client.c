@@ -7,6 +7,7 @@
 #include "redis/pubsub/pubsub.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
+#include "redis/session/lifecycle.h"
 #include "redis/session/limits.h"
 #include "redis/session/multi_queue.h"
 #include "redis/tracking/tracking.h"
@@ -230,13 +231,15 @@ enum run run_client_info(struct invocation *in)
 enum run run_client_pause(struct invocation *in)
 {
     struct clients *clients = in->clients;
+    bool is_local = in->argc > 3 && bytes_match_option(in->argv[in->argc - 1], "LOCAL");
+    uint32_t argc = in->argc - is_local;
     bool all = true;
     int64_t ms;
 
-    if (in->argc > 4) {
+    if (argc > 4) {
         return invocation_subcommand_error(in);
     }
-    if (in->argc == 4) {
+    if (argc == 4) {
         all = bytes_match_option(in->argv[3], "ALL");
         if (!all && !bytes_match_option(in->argv[3], "WRITE")) {
             reply_error(&in->reply, "ERR CLIENT PAUSE mode must be WRITE or ALL");
@@ -248,6 +251,12 @@ enum run run_client_pause(struct invocation *in)
     }
     if (ms > INT64_MAX - clients->now.wall_ms) {
         reply_ok(&in->reply); /* In Redis the deadline overflows, and nothing is paused. */
+        return RUN_REPLIED;
+    }
+    if (ms > 0 && !is_local && clients_view(clients)->present_count > 1) {
+        reply_error(&in->reply,
+                    "ERR CLIENT PAUSE cannot stop the writes of a cluster, because every node "
+                    "accepts them; add LOCAL to pause only the clients of this node");
         return RUN_REPLIED;
     }
     uint64_t until_ns = (uint64_t)ms > (UINT64_MAX - clients->now.ns - 1) / NS_PER_MS
@@ -282,6 +291,7 @@ enum run run_client_reply(struct invocation *in)
     } else {
         return invocation_syntax_error(in);
     }
+    lifecycle_on_reply_mode(session);
     return RUN_REPLIED;
 }
 

@@ -35,8 +35,9 @@ void client_describe(struct buf *out, struct session *session);
 /* CLIENT INFO: reply with this connection's line of CLIENT LIST. */
 enum run run_client_info(struct invocation *in);
 
-/* CLIENT PAUSE ms [WRITE|ALL]: delay commands on this node. As in Redis, an active pause is never
- * shortened, or weakened from ALL to WRITE. */
+/* CLIENT PAUSE ms [WRITE|ALL] [LOCAL]: delay commands on this node. As in Redis, an active pause is
+ * never shortened, or weakened from ALL to WRITE. A Redis client expects that the data then stands
+ * still, so a cluster of several members refuses the command without LOCAL. */
 enum run run_client_pause(struct invocation *in);
 /* CLIENT UNPAUSE: end the pause and resume the delayed connections. */
 enum run run_client_unpause(struct invocation *in);

@@ -303,7 +303,8 @@ static void advance(struct call *call)
     struct sync_state *sync = call->state;
     struct session *session = call->session;
     /* Nothing resumes a session that is being closed when its client has read more. */
-    bool must_end = session == NULL || hold_is_draining(call->clients) ||
+    bool must_end = session == NULL || session->departure.is_reset ||
+                    hold_is_draining(call->clients) ||
                     (session->closing && session->backlog.unread_bytes > 0);
 
     if (sync->is_advancing) {

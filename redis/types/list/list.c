@@ -93,20 +93,10 @@ static void pop_to_reply(struct data_call *call, struct collection *list, bool r
 {
     uint64_t first = right ? collection_count(list) - count : 0;
     struct collection_iterator iterator = collection_iterate(list, first, count, right);
-    struct bytes *undo =
-        blocking_may_wait(call) ? data_alloc_array(call, count + 2, sizeof(struct bytes)) : NULL;
     struct element element;
 
-    for (uint64_t i = 0; collection_next(&iterator, &element); i++) {
+    while (collection_next(&iterator, &element)) {
         reply_bulk(call->reply, element.value);
-        if (undo != NULL) {
-            undo[count + 1 - i] = element.value;
-        }
-    }
-    if (undo != NULL) {
-        undo[0] = bytes_of(right ? "RPUSH" : "LPUSH");
-        undo[1] = collection_key(list)->name;
-        blocking_set_undo(call, undo, (uint32_t)count + 2);
     }
     collection_remove_range(list, first, count);
     save_pop(list, right);

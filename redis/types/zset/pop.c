@@ -29,24 +29,6 @@ static bool parse_count(struct data_call *call, struct bytes text, int64_t min, 
     return true;
 }
 
-/* Name the ZADD that restores `range` if the blocked client turns out to have disconnected. */
-static void set_undo(struct data_call *call, struct collection *zset, struct zset_range range)
-{
-    struct bytes *argv = data_alloc_array(call, 3 + 2 * range.count, sizeof(*argv));
-    struct zset_iterator iterator = zset_iterate(zset, range, false);
-    struct zset_entry entry;
-    uint32_t argc = 0;
-
-    argv[argc++] = BYTES_LITERAL("ZADD");
-    argv[argc++] = collection_key(zset)->name;
-    argv[argc++] = BYTES_LITERAL("NX");
-    while (zset_next(&iterator, &entry)) {
-        argv[argc++] = bytes_of(arena_printf(data_arena(call), "%.17g", entry.score));
-        argv[argc++] = entry.member;
-    }
-    blocking_set_undo(call, argv, argc);
-}
-
 /* Remove `count` members, which must exist, and append them to the array that the caller began. */
 static void pop_members(struct data_call *call, struct collection *zset, bool takes_max,
                         uint64_t count, enum pair_format format)
@@ -63,9 +45,6 @@ static void pop_members(struct data_call *call, struct collection *zset, bool ta
         reply_double(call->reply, entry.score);
     }
     if (count > 0) {
-        if (blocking_may_wait(call)) {
-            set_undo(call, zset, range);
-        }
         zset_remove_range(call, zset, range);
         collection_save(zset, NOTIFY_ZSET, takes_max ? "zpopmax" : "zpopmin");
     }

@@ -177,7 +177,7 @@ def client_list_shows_the_last_command(cluster, redis):
                 ["SET", "a", "b"],
             ):
                 if args[0] == "SET":
-                    watcher.call("CLIENT", "PAUSE", "60000", "WRITE")
+                    watcher.call("CLIENT", "PAUSE", "60000", "WRITE", *["LOCAL"] * (port != redis))
                 one.send(encode(*args))
                 if args[0] == "SET":
                     wait_until(
@@ -423,11 +423,11 @@ def client_pause_blocks_the_right_commands(cluster, _):
     node = cluster[0]
     with node.connect() as one, node.connect() as two:
         begin = time.monotonic()
-        check_equal(one.call("CLIENT", "PAUSE", "300", "WRITE"), "OK", "PAUSE WRITE")
+        check_equal(one.call("CLIENT", "PAUSE", "300", "WRITE", "LOCAL"), "OK", "PAUSE WRITE")
         check_equal(two.call("GET", "paused"), None, "a read in a pause of writes")
         check_equal(two.call("SET", "paused", "x"), "OK", "a write in a pause of writes")
         check(time.monotonic() - begin > 0.3, "the write has waited")
-        check_equal(one.call("CLIENT", "PAUSE", "60000", "WRITE"), "OK", "PAUSE WRITE")
+        check_equal(one.call("CLIENT", "PAUSE", "60000", "WRITE", "LOCAL"), "OK", "PAUSE WRITE")
         two.send(encode("SET", "paused", "y"))
         check_equal(one.call("CLIENT", "UNPAUSE"), "OK", "UNPAUSE")
         check_equal(two.read(), "OK", "the write after UNPAUSE")

@@ -97,6 +97,26 @@ def wait_logged(log, text):
     wait_until(lambda: text in read_text(log), lambda: f"the log has {text!r}:\n{tail(log)}")
 
 
+def input_from_before_the_end_of_a_pause_is_not_run(cluster):
+    node = cluster[0]
+    requests = {
+        node.port: encode("SET", "stale", "old"),
+        node.port + 2000: b"PUT /v1/keys/stale HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\nold",
+    }
+    connections = {port: cluster.connect(cluster.client, port) for port in requests}
+    with cluster.connect(cluster.client) as idle:
+        check_equal(idle.call("PING"), "PONG", "PING")
+        node.pause()
+        for port, connection in connections.items():
+            connection.send(requests[port])
+        time.sleep(2.5)
+        node.resume()
+        for port, connection in connections.items():
+            with connection, contextlib.suppress(OSError):
+                check_equal(connection.file.read(1), b"", f"the reply on port {port}")
+        wait_until(lambda: idle.call("EXISTS", "stale") == 0, "an idle connection finds no key")
+
+
 def unmodified_clients_work_on_both_listeners(cluster):
     node = cluster[0]
     files = {
@@ -404,6 +424,7 @@ def body():
         run_steps(
             [
                 unmodified_clients_work_on_both_listeners,
+                input_from_before_the_end_of_a_pause_is_not_run,
                 sentinel_clients_use_tls_on_both_ports,
                 a_slow_reader_gets_every_reply,
                 a_subscriber_that_reads_nothing_is_closed,

@@ -37,7 +37,7 @@ def has_alert(node, kind, *words):
 
 def a_forgotten_pause_is_reported_by_all_nodes(cluster):
     with cluster[1].connect(60) as waiting:
-        check_equal(ask(cluster[1], "CLIENT", "PAUSE", 600000, "WRITE"), "OK", "CLIENT PAUSE")
+        check_equal(ask(cluster[1], "CLIENT", "PAUSE", 600000, "WRITE", "LOCAL"), "OK", "CLIENT PAUSE")
         waiting.send(encode("SET", "paused", 1))
         for node in cluster.nodes:
             wait_until(lambda: has_alert(node, "requests_stalled", "n2", "CLIENT PAUSE"), f"{node.name} has the alert")

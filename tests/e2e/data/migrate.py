@@ -212,7 +212,7 @@ def a_node_that_is_killed_between_batches_catches_up(world):
     before = bulk_keys(cluster[2])
     data = rdb.file(b"".join(b"\x00" + rdb.string(b"key:%d" % i, b"%d" % i) for i in [*range(count), 7]))
     with cluster[0].connect(60) as client:
-        client.call("CLIENT", "PAUSE", 600000, "WRITE")
+        client.call("CLIENT", "PAUSE", 600000, "WRITE", "LOCAL")
         process = spawn(world.command(world.file(data)), world.log)
         wait_until(lambda: bulk_keys(cluster[2]) > before, "the node has stored a batch")
         cluster[2].kill()
@@ -261,7 +261,7 @@ def a_batch_writes_only_the_keys_of_its_user(world):
 def a_library_is_not_sent_to_a_second_node(world):
     data = rdb.file(b"\xf5" + rdb.string((LIBRARY % ("held", "held")).encode()))
     with world.cluster[0].connect(60) as client:
-        client.call("CLIENT", "PAUSE", 600000, "WRITE")
+        client.call("CLIENT", "PAUSE", 600000, "WRITE", "LOCAL")
         process = spawn(world.command(world.file(data)), world.log)
         line = wait_until(
             lambda: [line for line in client.call("CLIENT", "LIST").splitlines() if b"function|load" in line],
@@ -517,14 +517,14 @@ def has_batch(client, node):
     )
 
 
-def late_replies_of_a_suspended_node_stop_the_import(world):
+def a_node_that_resumes_undoes_nothing_of_the_import(world):
     """This takes over 20 s, for which the import waits before it repeats the writes elsewhere."""
     world.clear()
     world.write(("DEBUG", "POPULATE", 6000))
     open(world.log, "wb").close()
     with world.cluster[2].connect(60) as client:
         check_equal(client.call("CONFIG", "RESETSTAT"), "OK", "CONFIG RESETSTAT")
-        client.call("CLIENT", "PAUSE", 15000, "WRITE")  # This ends while the node is suspended.
+        client.call("CLIENT", "PAUSE", 15000, "WRITE", "LOCAL")  # This ends while the node is suspended.
         process = spawn(world.command("--follow", world.url), world.log)
         wait_until(lambda: has_batch(client, world.cluster[2]), "the node has a batch")
         world.cluster[2].pause()
@@ -535,14 +535,10 @@ def late_replies_of_a_suspended_node_stop_the_import(world):
         finally:
             world.cluster[2].resume()
         wait_until(lambda: not has_batch(client, world.cluster[2]), "the node closes the old connection")
-        # The node drops the batches without a reply if it sees the end of the connection before that of CLIENT PAUSE.
-        has_replied = b"rf.bulkwrite" in client.call("INFO", "commandstats")
-    if has_replied:
-        wait_until(lambda: process.poll() == 1, "the import fails")
-        world.wait_for("may have overwritten")
-    else:
         world.write(("SET", "later", 1))
         world.wait_acknowledged()
+        values = served(client, "MGET", *(f"key:{i}" for i in range(6000)))
+        check_equal(set(values), {b"new"}, "the values")
         stop(process)
     world.compare()
 
@@ -578,7 +574,7 @@ def body():
                     nothing_is_acknowledged_after_a_loss,
                     a_library_is_not_sent_to_a_second_node,
                 ]
-                + [late_replies_of_a_suspended_node_stop_the_import] * is_long,
+                + [a_node_that_resumes_undoes_nothing_of_the_import] * is_long,
                 World(cluster, port),
             )
         finally:

@@ -26,7 +26,6 @@ struct value {
 
 struct state {
     struct value values[COLLECTION_KEYS];
-    uint8_t taken[COLLECTION_TXNS_MAX]; /* By blocking pop with an unknown outcome: its element. */
 };
 
 /* One operation while it is applied. */
@@ -194,7 +193,7 @@ static struct collection_result apply_to_elements(struct step *step)
     }
 }
 
-static struct collection_result apply(struct step *step, struct state *state)
+static struct collection_result apply(struct step *step)
 {
     const struct collection_op *op = step->op;
     bool existed = exists(step->value);
@@ -224,12 +223,6 @@ static struct collection_result apply(struct step *step, struct state *state)
     case COLLECTION_EXPIRE:
         step->value->has_ttl = existed;
         return number(existed);
-    case COLLECTION_UNDO_POP:
-        if (state->taken[op->first] != 0 && !step->value->is_string) {
-            (void)add(step->type, step->value, state->taken[op->first], true);
-            state->taken[op->first] = 0;
-        }
-        return (struct collection_result){0};
     default:
         return step->value->is_string
                    ? (struct collection_result){.kind = COLLECTION_RESULT_WRONG_TYPE}
@@ -261,13 +254,9 @@ static bool apply_txn(const struct collection_history *history, uint32_t index, 
         const struct collection_op *op = &txn->ops[i];
         struct step step = {
             history->type, op, &state->values[op->key], &state->values[1 - op->key], {0}};
-        const struct collection_result result = apply(&step, state);
+        const struct collection_result result = apply(&step);
         if (txn->status == SERIAL_COMMITTED && !results_equal(&result, &op->result)) {
             return false;
-        }
-        if (txn->status == SERIAL_UNKNOWN && op->kind == COLLECTION_BLOCKING_POP &&
-            result.number > 0) {
-            state->taken[index] = result.elements[0];
         }
     }
     for (unsigned key = 0; key < COLLECTION_KEYS; key++) {
@@ -347,10 +336,9 @@ static bool extend(struct search *search, uint64_t ordered, const struct state *
 static void print_txn(const struct collection_txn *txn, bool ordered, struct buf *out)
 {
     static const char *const STATUSES[] = {"unknown", "committed", "aborted"};
-    static const char *const OPS[] = {"add",    "prepend", "pop",       "blocking-pop", "remove",
-                                      "trim",   "move",    "overwrite", "delete",       "set",
-                                      "rename", "copy",    "expire",    "flush",        "undo-pop",
-                                      "read",   "range",   "lookup"};
+    static const char *const OPS[] = {
+        "add", "prepend", "pop",  "blocking-pop", "remove", "trim", "move",  "overwrite", "delete",
+        "set", "rename",  "copy", "expire",       "flush",  "read", "range", "lookup"};
     static const char *const RESULTS[] = {"OK", "number", "elements", "WRONGTYPE", "no-such-key"};
 
     buf_printf(out, "%c %" PRIu64 "..%" PRIu64 " %s:", ordered ? '+' : ' ', txn->invoke, txn->ret,

@@ -39,10 +39,7 @@ enum collection_op_kind {
     COLLECTION_RENAME, /* To the other key. */
     COLLECTION_COPY,   /* To the other key, which is replaced. */
     COLLECTION_EXPIRE,
-    COLLECTION_FLUSH, /* Delete the key, without a result. */
-    /* Put back what transaction `first`, a blocking pop, took for a client that had disconnected.
-     */
-    COLLECTION_UNDO_POP,
+    COLLECTION_FLUSH,  /* Delete the key, without a result. */
     COLLECTION_READ,   /* Return all elements. This kind and the following ones write nothing. */
     COLLECTION_RANGE,  /* Return `count` ranks from `first` on. */
     COLLECTION_LOOKUP, /* Return whether a set has element `first`, or its field in a hash. */

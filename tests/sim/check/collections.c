@@ -11,7 +11,7 @@
 
 enum {
     OPEN_MAX = 6, /* The transactions of a pair that are in flight or have an unknown outcome. */
-    /* This leaves room for the flushes, the undone pops and the audit. */
+    /* This leaves room for the flushes and the audit. */
     TXNS_MAX = COLLECTION_TXNS_MAX - (COLLECTION_FLUSHES_MAX + 1) * COLLECTION_KEYS - OPEN_MAX,
     ADD_MAX = 30,
     WORDS_MAX = 2 + 2 * ADD_MAX,
@@ -530,15 +530,6 @@ static void add_effect(struct collection_history *history, struct collection_txn
 /* Add what can change the keys besides the pair's own commands. FLUSHDB is atomic only per key. */
 static void add_effects(const struct sim_collections *all, struct collection_history *history)
 {
-    for (uint32_t i = 0, count = history->count; i < count; i++) {
-        const struct collection_txn *txn = &history->txns[i];
-        if (txn->status == SERIAL_UNKNOWN && txn->ops[0].kind == COLLECTION_BLOCKING_POP) {
-            add_effect(history, *txn,
-                       (struct collection_op){.kind = COLLECTION_UNDO_POP,
-                                              .key = txn->ops[0].key,
-                                              .first = (uint8_t)i});
-        }
-    }
     for (unsigned i = 0; i < all->flushes_count * COLLECTION_KEYS; i++) {
         add_effect(history, all->flushes[i / COLLECTION_KEYS],
                    (struct collection_op){.kind = COLLECTION_FLUSH,

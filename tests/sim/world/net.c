@@ -44,7 +44,7 @@ struct sim_conn {
     /* After net_hang_up: */
     struct sim_event hang_up; /* Tells the node. */
     uint64_t hung_up_ns;      /* When the close reaches its machine; 0 once it has been told. */
-    bool is_orderly;
+    bool has_left, is_orderly;
 };
 
 struct sim_dial {
@@ -420,7 +420,8 @@ static void report_hang_up(struct sim *sim, struct sim_conn *conn)
 
     if (conn->hung_up_ns != 0 && conn->hung_up_ns <= sim->now_ns && to->open) {
         struct event event = {.type = EVENT_CLIENT_HUNG_UP,
-                              .client_hung_up = {to->id, sim->now_ns - conn->hung_up_ns}};
+                              .client_hung_up = {to->id, sim->now_ns - conn->hung_up_ns,
+                                                 .is_reset = !conn->is_orderly}};
         conn->hung_up_ns = 0;
         node_deliver(sim, to->index, &event);
     }
@@ -439,7 +440,7 @@ static void deliver_end(struct sim *sim, struct sim_conn *conn, unsigned from)
 {
     struct sim_end *to = &conn->ends[1 - from];
 
-    if (!conn->is_orderly) {
+    if (!conn->has_left) {
         end_gone(sim, conn, 1 - from);
         return;
     }
@@ -655,6 +656,14 @@ void net_send(struct sim *sim, uint64_t id, struct bytes bytes)
         return;
     }
     struct sim_end *to = &conn->ends[1 - end];
+    if (conn->has_left) { /* The first reply after an orderly close provokes a reset. */
+        if (conn->is_orderly && conn->hung_up_ns == 0) {
+            conn->is_orderly = false;
+            conn->hung_up_ns = sim->now_ns + conn_latency(sim, conn);
+            sim_at(sim, &conn->hang_up, conn->hung_up_ns);
+        }
+        return;
+    }
     if (!to->open && !to->opening) { /* The other end is closed, so a reset comes back. */
         if (!conn->silent && !sim_is_pending(&conn->ends[end].gone)) {
             end_notice(sim, conn, end, 2 * conn_wan_ns(sim, conn) + conn_latency(sim, conn));
@@ -696,6 +705,7 @@ uint64_t net_hang_up(struct sim *sim, uint64_t id, bool is_orderly)
         return sim->now_ns;
     }
     ASSERT(conn->ends[end].is_client);
+    conn->has_left = true;
     conn->is_orderly = is_orderly;
     conn->hung_up_ns = sim->now_ns + conn_latency(sim, conn);
     conn->hang_up.run = hang_up_run;

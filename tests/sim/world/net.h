@@ -48,8 +48,8 @@ unsigned net_far_end(struct sim *sim, uint64_t id);
 /* Close end `id`, if it is open. Bytes that were already sent still arrive. */
 void net_close(struct sim *sim, uint64_t id);
 /* Close the end `id` of a client like net_close, and return when the close reaches the machine of
- * the node. The node learns of it even if it does not read. With `is_orderly`, it then finds the
- * end of the stream, as after a half-close, until a reply provokes a reset. */
+ * the node. The node learns of it even if it does not read, and later finds the end of the stream.
+ * With `is_orderly`, the close looks like a half-close until a reply provokes a reset. */
 uint64_t net_hang_up(struct sim *sim, uint64_t id, bool is_orderly);
 /* Send a copy of a UDP datagram, which may be lost, duplicated, delayed or replayed much later. */
 void net_datagram(struct sim *sim, unsigned from, const char *address, struct bytes bytes);

@@ -136,9 +136,17 @@ static void send_command(struct world *world, const char *command)
 /* The close has arrived `age_ms` ago, but the node has not read up to the end of the stream. */
 static void hang_up(struct world *world, uint64_t age_ms)
 {
+    cluster_deliver(
+        &world->cluster, world->host,
+        &(struct event){.type = EVENT_CLIENT_HUNG_UP,
+                        .client_hung_up = {world->client, .age_ns = age_ms * NS_PER_MS}});
+}
+
+static void report(struct world *world, struct event_client_hung_up hung_up)
+{
+    hung_up.id = world->client;
     cluster_deliver(&world->cluster, world->host,
-                    &(struct event){.type = EVENT_CLIENT_HUNG_UP,
-                                    .client_hung_up = {world->client, age_ms * NS_PER_MS}});
+                    &(struct event){.type = EVENT_CLIENT_HUNG_UP, .client_hung_up = hung_up});
 }
 
 static void half_close(struct world *world)
@@ -249,12 +257,13 @@ END_TEST
 /* The node learns of the close one second late, and holds the command meanwhile. */
 TEST(the_cut_off_counts_from_the_arrival_of_the_close)
 {
-    static const char *const COMMANDS[] = {"SET k 1", "INCR k", "FLUSHDB", "BLPOP list 0.01"};
+    static const char *const COMMANDS[] = {"SET k 1", "INCR k", "FLUSHDB",
+                                           "BLMOVE a b LEFT LEFT 0.01"};
     struct world *world = world_new();
 
     for (unsigned i = 0; i < 2 * ARRAY_COUNT(COMMANDS); i++) {
         bool is_late = i % 2 == 1;
-        (void)cluster_call(&world->cluster, 0, 0, "CLIENT PAUSE 60000 WRITE");
+        (void)cluster_call(&world->cluster, 0, 0, "CLIENT PAUSE 60000 WRITE LOCAL");
         connect_to(world, 0);
         send_command(world, COMMANDS[i / 2]);
         run_ms(world, 1000);
@@ -387,7 +396,180 @@ TEST(the_retries_of_a_transaction_that_only_reads_end_at_the_cut_off)
 }
 END_TEST
 
-UNIT_MAIN(a_write_that_uploads_past_the_cut_off_fails_with_the_writes_behind_it,
+static int64_t ask_integer(struct world *world, const char *command)
+{
+    struct resp_value reply = cluster_call(&world->cluster, 0, 0, "%s", command);
+
+    ck_assert_int_eq(reply.type, RESP_INTEGER);
+    return reply.integer;
+}
+
+static int64_t count_cut_off(struct world *world)
+{
+    static const char FIELD[] = "commands_cut_off:";
+    struct bytes text = cluster_call(&world->cluster, world->host, 0, "INFO ringfort").text;
+    const char *at = memmem(text.data, text.size, FIELD, strlen(FIELD));
+
+    ck_assert_ptr_nonnull(at);
+    return atoll(at + strlen(FIELD));
+}
+
+/* Commands with a token run one after another, and each takes at least a sync of 10 ms. */
+static void send_pushes(struct world *world, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        send_command(world, arena_printf(&world->arena, "RF.WITH TOKEN t%llu-%u RPUSH jobs job",
+                                         (unsigned long long)world->client, i));
+    }
+}
+
+enum { BURST_COUNT = 500 };
+
+TEST(a_reset_stops_only_the_commands_that_reach_the_cut_off)
+{
+    struct world *world = world_new();
+
+    for (unsigned is_silent = 0; is_silent <= 1; is_silent++) {
+        connect_to(world, 0);
+        int64_t before = count_cut_off(world);
+        send_command(world, is_silent ? "CLIENT REPLY OFF" : "PING");
+        send_pushes(world, BURST_COUNT);
+        report(world, (struct event_client_hung_up){.is_reset = true});
+        half_close(world);
+        run_ms(world, CUTOFF_MS - 200);
+        int64_t early = ask_integer(world, "LLEN jobs");
+        ck_assert_int_eq(count_cut_off(world), before);
+        run_ms(world, 10000);
+        int64_t ran = ask_integer(world, "LLEN jobs");
+        ck_assert(early < ran && ran <= CUTOFF_MS / 10);
+        ck_assert_int_le(llabs(ran + count_cut_off(world) - before - BURST_COUNT), 1);
+        ck_assert_int_eq(ask_integer(world, "DEL jobs"), 1);
+    }
+    world_free(world);
+}
+END_TEST
+
+/* The close is known before the first command, or comes after a silence of more than a second. */
+TEST(a_client_without_replies_has_no_cut_off_while_its_commands_end)
+{
+    struct world *world = world_new();
+
+    for (unsigned i = 0; i < NODES_COUNT; i++) {
+        bool is_early = i % 2 == 0;
+        connect_to(world, i);
+        if (is_early) {
+            hang_up(world, 0);
+        }
+        send_command(world, "CLIENT REPLY OFF");
+        send_pushes(world, BURST_COUNT);
+        send_command(world, "CLIENT REPLY ON");
+        send_command(world, "RPUSH jobs last");
+        run_ms(world, is_early ? 0 : 1500);
+        half_close(world);
+        expect_success(world);
+        ck_assert_int_eq(await_reply(world).integer, BURST_COUNT + 1);
+        ck_assert_int_eq(ask_integer(world, "DEL jobs"), 1);
+    }
+    world_free(world);
+}
+END_TEST
+
+/* The last command ends two seconds after the close. Then the next one is held. */
+TEST(a_client_without_replies_is_cut_off_three_seconds_after_its_last_command)
+{
+    struct world *world = world_new();
+
+    for (int64_t is_in_time = 0; is_in_time <= 1; is_in_time++) {
+        connect_to(world, 0);
+        hang_up(world, 0);
+        send_command(world, "CLIENT REPLY OFF");
+        run_ms(world, 2000);
+        send_command(world, "CLIENT PAUSE 60000 WRITE LOCAL");
+        send_command(world, "SET k 1");
+        send_command(world, "INCR counter");
+        run_ms(world, CUTOFF_MS + 100 - 200 * (uint64_t)is_in_time);
+        (void)cluster_call(&world->cluster, 0, 0, "CLIENT UNPAUSE");
+        run_ms(world, 1000);
+        ck_assert_int_eq(count_keys(world, "k counter"), 2 * is_in_time);
+        ck_assert_int_eq(count_cut_off(world), 2);
+    }
+    world_free(world);
+}
+END_TEST
+
+/* The write is forwarded 2.5 seconds after the end of the last command, and waits in the link. */
+TEST(a_forwarded_write_of_a_client_without_replies_ends_at_the_same_cut_off)
+{
+    static const char *const COMMANDS[] = {"RF.WITH TIMEOUT 30000 CONSISTENCY quorum SET k 1",
+                                           "RF.WITH TIMEOUT 30000 INCR k"};
+    struct world *world = world_new();
+    unsigned router = host_without_key(world);
+
+    for (unsigned i = 0; i < 2 * ARRAY_COUNT(COMMANDS); i++) {
+        bool is_in_time = i % 2 == 1;
+        connect_to(world, router);
+        send_command(world, "CLIENT REPLY OFF");
+        hang_up(world, 0);
+        run_ms(world, CUTOFF_MS - 500);
+        stall_links(world, is_in_time ? 400 : 600);
+        send_command(world, COMMANDS[i / 2]);
+        run_ms(world, 10000);
+        ck_assert_int_eq(ask_integer(world, "DEL k"), is_in_time);
+    }
+    world_free(world);
+}
+END_TEST
+
+/* The node reads the command only after the close, as after a short pause of its process. */
+TEST(a_client_that_has_waited_for_a_second_gets_no_write_started)
+{
+    struct world *world = world_new();
+
+    for (uint64_t silent_ms = 1000; silent_ms >= 900; silent_ms -= 100) {
+        connect_to(world, 0);
+        report(world, (struct event_client_hung_up){.silent_ns = silent_ms * NS_PER_MS});
+        send_command(world, "SET k 1");
+        (silent_ms == 1000 ? expect_cut_off : expect_success)(world);
+    }
+    world_free(world);
+}
+END_TEST
+
+/* The reads of the attempt are slow, so the close comes before its commit. */
+TEST(a_blocking_pop_takes_nothing_once_its_client_has_left)
+{
+    struct world *world = world_new();
+
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        ck_assert_int_eq(ask_integer(world, "RPUSH k job"), 1);
+        connect_to(world, host);
+        hang_up(world, 0);
+        send_command(world, "BLPOP k 0");
+        expect_cut_off(world);
+
+        connect_to(world, host);
+        for (unsigned i = 0; i < NODES_COUNT; i++) {
+            world->cluster.hosts[i].read_ns = 200 * NS_PER_MS;
+        }
+        send_command(world, arena_printf(&world->arena, "BLPOP {k}uncached%u k 0", host));
+        run_ms(world, 100);
+        half_close(world);
+        run_ms(world, 5000);
+        ck_assert_int_eq(count_cut_off(world), 0);
+        /* Only the attempt that another node runs cannot be stopped. */
+        ck_assert_int_eq(ask_integer(world, "DEL k"), host != host_without_key(world));
+    }
+    world_free(world);
+}
+END_TEST
+
+UNIT_MAIN(a_reset_stops_only_the_commands_that_reach_the_cut_off,
+          a_client_without_replies_has_no_cut_off_while_its_commands_end,
+          a_client_without_replies_is_cut_off_three_seconds_after_its_last_command,
+          a_forwarded_write_of_a_client_without_replies_ends_at_the_same_cut_off,
+          a_client_that_has_waited_for_a_second_gets_no_write_started,
+          a_blocking_pop_takes_nothing_once_its_client_has_left,
+          a_write_that_uploads_past_the_cut_off_fails_with_the_writes_behind_it,
           a_write_is_given_up_if_its_connection_is_lost,
           the_cut_off_counts_from_the_arrival_of_the_close,
           a_forwarded_write_does_not_begin_after_the_cut_off,

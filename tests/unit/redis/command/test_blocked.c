@@ -302,16 +302,15 @@ TEST(a_timeout_or_an_unblock_waits_for_the_attempt_in_flight)
     }
 }
 
-TEST(elements_taken_for_a_disconnected_client_are_put_back)
+TEST(elements_taken_for_a_disconnected_client_do_not_return)
 {
     struct fake *fake = during_attempt("BLMPOP 0 1 k RIGHT COUNT 2", "RPUSH k a b c");
 
-    fake->lacks_space = true; /* A client's push would be refused. */
     clients_on_ended(fake->clients, fake->now, 2);
     ck_assert(fake->of[2].closed);
     fake_answer_all(fake);
     fake->later = false;
-    expect(fake, "LRANGE k 0 -1", "*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n");
+    expect(fake, "LRANGE k 0 -1", "*1\r\n$1\r\na\r\n");
     fake_free(fake);
 }
 
@@ -367,7 +366,7 @@ TEST(no_attempt_starts_during_a_pause)
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     block(fake, 2, "BLPOP k 0");
-    expect(fake, "CLIENT PAUSE 1000 WRITE", "+OK\r\n");
+    expect(fake, "CLIENT PAUSE 1000 WRITE LOCAL", "+OK\r\n");
     write_elsewhere(fake, "RPUSH k a");
     report_change(fake, "k");
     pass_ms(fake, 900);
@@ -492,7 +491,7 @@ UNIT_MAIN(list_commands_count_indexes_from_both_ends,
           a_push_is_answered_at_once_and_the_next_request_follows_a_chain_of_waiters,
           a_stalled_attempt_delays_the_request_after_a_push_for_a_limited_time,
           a_timeout_or_an_unblock_waits_for_the_attempt_in_flight,
-          elements_taken_for_a_disconnected_client_are_put_back,
+          elements_taken_for_a_disconnected_client_do_not_return,
           a_client_that_leaves_during_its_first_attempt_does_not_wait,
           a_refused_attempt_is_repeated_and_an_uncertain_one_is_reported,
           a_blocked_client_holds_its_pipeline_and_is_neither_idle_nor_slow,

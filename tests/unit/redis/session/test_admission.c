@@ -336,7 +336,7 @@ TEST(the_limit_on_the_wait_applies_behind_a_command_on_the_same_key_but_not_duri
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->options.queue_max_time_ms = 300;
-    fake_send(fake, 1, "CLIENT PAUSE 1000\r\nGET k\r\n");
+    fake_send(fake, 1, "CLIENT PAUSE 1000 LOCAL\r\nGET k\r\n");
     advance(fake, 1000);
     ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n$-1\r\n");
     fake->later = true;

@@ -31,7 +31,7 @@ TEST(deferred_calls_run_in_program_order)
     }
     ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n+OK\r\n");
     /* CLIENT PAUSE WRITE holds deferred writes, but not reads. */
-    ck_assert_str_eq(fake_ask(fake, 2, "CLIENT PAUSE 1000 WRITE"), "+OK\r\n");
+    ck_assert_str_eq(fake_ask(fake, 2, "CLIENT PAUSE 1000 WRITE LOCAL"), "+OK\r\n");
     ck_assert_uint_eq(fake->pending_count, 1);
     fake_answer(fake, 0);
     ck_assert_uint_eq(fake->pending_count, 0);

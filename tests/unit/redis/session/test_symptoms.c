@@ -103,7 +103,7 @@ TEST(a_pause_is_a_symptom_once_requests_have_waited_for_the_timeout)
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->options.request_timeout_ms = 3000;
-    expect(fake, "CLIENT PAUSE 60000 WRITE", "+OK\r\n");
+    expect(fake, "CLIENT PAUSE 60000 WRITE LOCAL", "+OK\r\n");
     ck_assert_uint_eq(after_s(fake, 10), 0);
     fake_send(fake, 1, "SET k v\r\n");
     ck_assert_uint_eq(after_s(fake, 3), 0);
@@ -116,7 +116,7 @@ TEST(clients_that_give_up_during_a_pause_are_a_symptom)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
-    expect(fake, "CLIENT PAUSE 60000 WRITE", "+OK\r\n");
+    expect(fake, "CLIENT PAUSE 60000 WRITE LOCAL", "+OK\r\n");
     for (uint64_t client = 2; client <= 3; client++) {
         fake_open(fake, client, LISTENER_STANDALONE);
         fake_send(fake, client, "SET k v\r\n");

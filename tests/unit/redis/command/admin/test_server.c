@@ -112,7 +112,7 @@ TEST(client_info_shows_multi_and_readonly)
 TEST(a_write_pause_delays_writes_until_it_ends)
 {
     struct fake *fake = fake_pair(LISTENER_STANDALONE);
-    expect_of(fake, 1, "CLIENT PAUSE 100 WRITE", "+OK\r\n");
+    expect_of(fake, 1, "CLIENT PAUSE 100 WRITE LOCAL", "+OK\r\n");
     expect_of(fake, 2, "GET k", "$-1\r\n");
     expect_of(fake, 2, "SET k v", "");
     expect_of(fake, 2, "GET k", ""); /* The read is queued behind the write. */
@@ -132,8 +132,8 @@ END_TEST
 TEST(a_full_pause_delays_unpause_and_cannot_be_shortened)
 {
     struct fake *fake = fake_pair(LISTENER_STANDALONE);
-    expect_of(fake, 1, "CLIENT PAUSE 200", "+OK\r\n");
-    expect_of(fake, 1, "CLIENT PAUSE 1 WRITE", "");
+    expect_of(fake, 1, "CLIENT PAUSE 200 LOCAL", "+OK\r\n");
+    expect_of(fake, 1, "CLIENT PAUSE 1 WRITE LOCAL", "");
     ck_assert_ptr_nonnull(
         strstr(fake_ask(fake, 2, "RF.STATUS"), "n1")); /* Exempt from the pause. */
     expect_of(fake, 2, "CLIENT UNPAUSE", "");
@@ -160,7 +160,7 @@ TEST(shutdown_ends_pauses_and_sleeps)
     struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 3, "DEBUG SLEEP 50", "");
-    expect_of(fake, 1, "CLIENT PAUSE 60000 WRITE", "+OK\r\n");
+    expect_of(fake, 1, "CLIENT PAUSE 60000 WRITE LOCAL", "+OK\r\n");
     expect_of(fake, 2, "SET k v", "");
     clients_drain(fake->clients, fake->now, true);
     ck_assert_str_eq(fake_read(fake, 2), ""); /* Its connection ends with the process. */
@@ -838,7 +838,24 @@ TEST(large_requests_and_replies_have_logs_of_their_own)
 }
 END_TEST
 
-UNIT_MAIN(rf_commands_do_not_bypass_acls, a_disabled_user_and_forbidden_waits_are_closed,
+TEST(a_pause_that_other_members_would_ignore_is_refused)
+{
+    static const char *const COMMANDS[] = {"CLIENT PAUSE 100 WRITE", "CLIENT PAUSE 100"};
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->view.present_count = 2;
+    for (unsigned i = 0; i < ARRAY_COUNT(COMMANDS); i++) {
+        ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, COMMANDS[i]), "-ERR CLIENT PAUSE cannot"));
+        expect_of(fake, 1, "SET k v", "+OK\r\n");
+    }
+    fake->view.present_count = 1;
+    expect_of(fake, 1, COMMANDS[0], "+OK\r\n");
+    expect_of(fake, 1, "SET k v", "");
+    fake_free(fake);
+}
+
+UNIT_MAIN(a_pause_that_other_members_would_ignore_is_refused, rf_commands_do_not_bypass_acls,
+          a_disabled_user_and_forbidden_waits_are_closed,
           the_catalog_has_no_password_and_overrides_the_configuration,
           deferred_commands_are_checked_against_acls_again,
           a_password_that_the_cluster_has_refused_changes_no_node,

@@ -446,7 +446,7 @@ TEST(a_write_pause_delays_publish)
     struct fake *fake = new_fake();
 
     fake_ask(fake, 1, "SUBSCRIBE c");
-    fake_ask(fake, 2, "CLIENT PAUSE 100 WRITE");
+    fake_ask(fake, 2, "CLIENT PAUSE 100 WRITE LOCAL");
     ck_assert_str_eq(fake_ask(fake, 3, "PUBLISH c m"), "");
     ck_assert_str_eq(fake_ask(fake, 4, "FUNCTION FLUSH"), "");
     ck_assert_str_eq(fake_ask(fake, 2, "CLIENT UNPAUSE"), "+OK\r\n");
