@@ -139,11 +139,13 @@ class LabNode(ChaosNode):
         libraries = [sanitizer_library(self.binary), self.cluster.skew_library, self.cluster.disk_library]
         return ["env", *variables, f"LD_PRELOAD={' '.join(filter(None, libraries))}"]
 
-    def start(self):
+    def start(self, is_founding=False):
         """Start the node. Call only from the main thread: the process dies with its parent thread."""
         check(not self.should_run, f"{self.name} is already running")
         space = self.cluster.lab.spaces[self.index]
         prefix = [*space.prefix(), "setpriv", "--pdeathsig", "KILL"]
+        if is_founding:  # The network is new, so it has no other cluster. Older releases ignore the variable.
+            prefix += ["env", "RINGFORT_FOUNDING_WAIT_MS=0"]
         self.launch([*self.preloaded(), *self.command()], prefix, start_new_session=True)  # Ctrl-C is for this program.
 
     def kill(self):
@@ -372,7 +374,7 @@ class Cluster:
                 node.disk.mount_device()
             for node in self.members():
                 node.set_clock(self.clock_offset_s)
-                node.start()
+                node.start(is_founding=True)
             self.wait_whole(START_S)
         except BaseException as problem:
             self.clean_up(is_failed=isinstance(problem, Exception))

@@ -267,6 +267,11 @@ static bool nodes_start(struct demo *demo)
     const struct supervisor_command command = {
         .program = demo->program,
         .arguments = (const char *const[]){"ringfort", "server", "-c", path, NULL},
+        /* The demo starts all its nodes. One that is started by hand has the usual wait. */
+        .environment = (const char *const[]){demo_config_has(&demo->config, "founding-wait-ms")
+                                                 ? NULL
+                                                 : "RINGFORT_FOUNDING_WAIT_MS=0",
+                                             NULL},
         .log_path = log_path,
         .orphan_signal = SIGTERM,
     };

@@ -132,6 +132,7 @@ struct options {
     struct {
         char client_listen[OPTIONS_TEXT_MAX], data_dir[OPTIONS_TEXT_MAX];
     } host; /* What one of several instances shares with the others. Otherwise both are empty. */
+    bool is_rejoining; /* `join` is the address of a member that has dialed this empty node. */
     bool has_tls_auth_clients; /* tls-auth-clients was set, and is not merely the default. */
     uint8_t secret[OPTIONS_SECRET_MAX], accept_secret[OPTIONS_SECRET_MAX];
     size_t secret_size, accept_secret_size; /* 0 if there is no such secret. */

@@ -10,8 +10,8 @@ static const struct option_subject SUBJECTS[] = {
     {"Membership",
      "The identity of a node, how it enters a cluster, and its share of the data. See "
      "[Scaling](../operating/scale.md).",
-     {"join", "rejoin-id", "replace", "membership-file", "cluster-name", "node-name", "instances",
-      "weight", "partitions"}},
+     {"join", "rejoin-id", "replace", "membership-file", "founding-wait-ms", "cluster-name",
+      "node-name", "instances", "weight", "partitions"}},
     {"Quorums and conflicts",
      "Which replicas count toward a quorum, and how much a key may keep of concurrent writes. See "
      "[Consistency](../concepts/consistency.md).",

@@ -273,6 +273,7 @@ static size_t consume_frames(struct node *node, struct connection *connection, s
             /* Framing is lost, so nothing after this byte can be trusted. */
             node_env_log(&node->env, is_authenticated ? LOG_WARNING : LOG_DEBUG, "closed %s: %s",
                          connection->address, err_text(err));
+            rejoin_on_malformed(&node->rejoin, connection, rest);
             link_close(&node->links, connection);
             return SIZE_MAX;
         }

@@ -342,8 +342,8 @@ void startup_check_secret(struct node *node)
 {
     struct node_env *env = &node->env;
 
-    if (!clients_need_password(node->clients) ||
-        !secret_is_missing_in(&env->options, &node->topology.latest)) {
+    env->needs_password = clients_need_password(node->clients);
+    if (!env->needs_password || !secret_is_missing_in(&env->options, &node->topology.latest)) {
         return;
     }
     if (env->state >= NODE_SERVING) {
@@ -400,12 +400,11 @@ void startup_on_durable(struct node *node, uint64_t sequence)
         return;
     }
     node_env_move(&node->env, NODE_BOOTSTRAPPING);
-    rejoin_begin_wait(&node->rejoin);
     if (node->members.count > 1 || node->env.options.members_count > 0 ||
-        node->links.port == PORT_OPEN || rejoin_is_listening(&node->rejoin)) {
+        node->links.port != PORT_CLOSED) {
         link_tick_soon(&node->links);
     }
-    bootstrap_step(&node->bootstrap);
+    bootstrap_begin(&node->bootstrap);
 }
 
 /* -- Reading the store. */

@@ -28,7 +28,7 @@ bool startup_is_loading(const struct node *node);
 void startup_on_scan(struct node *node, const struct event_disk_scan *page);
 /* Stop a starting node that has a password and members which it cannot authenticate
  * (config/secret.h). One that serves only logs that, or one command could stop the whole cluster.
- * Call this function when a peer has sent new users. */
+ * Call this function whenever the users have changed. */
 void startup_check_secret(struct node *node);
 /* Once the node serves, report a corrupt file that the start has met. Call this periodically. */
 void startup_report_corrupt_file(struct node *node);

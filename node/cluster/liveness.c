@@ -253,12 +253,11 @@ void liveness_on_state(struct liveness *liveness, struct connection *connection,
 
 /* -- Datagrams and shutdown. */
 
-bool liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram)
+void liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram)
 {
     if (liveness->gossip != NULL) {
         gossip_on_datagram(liveness->gossip, liveness->env->now.ns, address, datagram);
     }
-    return liveness->gossip != NULL;
 }
 
 void liveness_leave(struct liveness *liveness)

@@ -39,8 +39,8 @@ void liveness_on_established(struct liveness *liveness, struct connection *conne
 /* Handle WIRE_GOSSIP_STATE. Malformed rumors close the connection. */
 void liveness_on_state(struct liveness *liveness, struct connection *connection,
                        const struct control *control);
-/* Handle a UDP datagram from `address`. Return false if gossip has not started. */
-bool liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram);
+/* Handle a UDP datagram from `address`. It is dropped if gossip has not started. */
+void liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram);
 /* Announce a graceful shutdown. */
 void liveness_leave(struct liveness *liveness);
 

@@ -6,20 +6,31 @@
 
 enum { LINGER_MS = 5000 };
 
+/* Return whether the sender is empty, and has the name and the address of a current member. */
+static bool is_emptied_member(const struct removed *removed, const struct control_hello *hello)
+{
+    int index = member_table_find(removed->members, hello->node_name);
+
+    return hello->cluster_id.size == 0 && index >= 0 &&
+           !member_table_has_left(removed->members, (uint16_t)index) &&
+           bytes_equal(hello->advertise[ADDRESS_PEER],
+                       bytes_of(removed->members->items[index].address));
+}
+
 void removed_notify(struct removed *removed, struct connection *connection,
                     const struct control_hello *hello)
 {
     struct bytes name = hello->node_name;
+    struct bytes client = bytes_of(node_env_address(removed->env, ADDRESS_CLIENT));
+    bool is_listed = is_emptied_member(removed, hello);
 
     ASSERT(connection->state == CONNECTION_GREETED);
-    if (!split_on_former_member(removed->split, name, hello->configuration)) {
+    if (!is_listed && !split_on_former_member(removed->split, name, hello->configuration)) {
         node_env_log(removed->env, LOG_WARNING, "refused %.*s at %s: it has left the cluster",
                      (int)MIN(name.size, (size_t)63), name.data, connection->address);
     }
     link_send_control(removed->links, connection,
-                      (struct control){.type = WIRE_REMOVED,
-                                       .removed = {name, bytes_of(node_env_address(
-                                                             removed->env, ADDRESS_CLIENT))}});
+                      (struct control){.type = WIRE_REMOVED, .removed = {name, client, is_listed}});
     link_close(removed->links, connection);
 }
 
@@ -86,6 +97,11 @@ void removed_on_notice(struct removed *removed, struct connection *connection,
         link_close_malformed(removed->links, connection, control->type);
     } else if (split_is_recovered(removed->split, connection->member)) {
         split_on_rejected(removed->split, connection, true /* is_lost */);
+    } else if (control->removed.is_listed &&
+               rejoin_on_listed(removed->rejoin, connection,
+                                bytes_of(member_table_name(removed->members, connection->member)),
+                                control->removed.client_address)) {
+        link_close(removed->links, connection);
     } else {
         removed_on_expelled(removed, control->removed.client_address);
     }

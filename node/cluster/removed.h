@@ -4,18 +4,23 @@
  * dials it. The node therefore dials the members itself, including those that would normally dial
  * it (a reverse dial; see link_dial). A member authenticates the node, answers WIRE_REMOVED, and
  * closes the connection. The answer of one member is sufficient, because a member never returns: a
- * node that joins under the same name is a new member, with another `admitted`. */
+ * node that joins under the same name is a new member, with another `admitted`.
+ *
+ * Such a member looks like the former one if it loses its data directory and is listed in
+ * initial-members. The answer then says so, and the node rejoins (rejoin.h). */
 #pragma once
 
+#include "node/cluster/rejoin.h"
 #include "node/cluster/split.h"
 
-/* The caller sets the first five fields and zeroes the rest. */
+/* The caller sets the first six fields and zeroes the rest. */
 struct removed {
     struct node_env *env;
     const struct member_table *members;
     struct links *links;
     const struct topology *topology;
     struct split *split;
+    struct rejoin *rejoin;
 
     uint64_t stop_at_ns; /* When this node stops after leaving gracefully; 0 if it has not left. */
 };

@@ -209,6 +209,9 @@ static const char *missing_members_reason(const struct view_cache *cache)
                                  member_table_name(members, i), is_missing ? "" : " (rebuilding)");
         }
     }
+    if (named == 0 && rejoin_is_waiting(cache->rejoin)) {
+        return "starting for the first time, and checking whether a cluster already knows it";
+    }
     ASSERT(size < REASON_SIZE);
     if (named > 0 && dialers == named) { /* Those members may have an outdated address. */
         (void)snprintf(text + size, REASON_SIZE - size, " to connect to %.100s",
@@ -239,9 +242,6 @@ static const char *not_ready_reason(const struct view_cache *cache)
     }
     if (env->state == NODE_STOPPING) {
         return "stopping";
-    }
-    if (rejoin_is_listening(cache->rejoin)) {
-        return "starting for the first time, and checking whether a cluster already knows it";
     }
     return arena_printf(&env->step, "%s%s", missing_members_reason(cache),
                         cache->view.users == USERS_UNCONFIRMED ? " (its users are unconfirmed)"
@@ -505,6 +505,7 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     view->has_duplicate = link_is_refused(cache->links);
     view->other_side = split_other_side(cache->split);
     view->is_recovered_side = !cache->split->has_rejected;
+    view->other_cluster = rejoin_other_cluster(cache->rejoin);
     view->rebuilding = durability->rebuilding;
     view->needs_recovery =
         durability->rebuilding && (durability->no_replicas || durability->deadlocked);

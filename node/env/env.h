@@ -57,6 +57,7 @@ struct node_env {
     uint64_t value_max;     /* max-value-bytes at startup, which all members share. */
     enum node_state state;
     bool has_refused_start; /* The node has stopped, and the same start would fail again. */
+    bool needs_password;    /* The user "default" needs a password, or is off. */
     struct now now;
     uint64_t (*clock_ns)(void);   /* See node_set_clock. */
     struct step_profile *profile; /* See node_set_profile. */

@@ -25,7 +25,7 @@ enum join_result {
 
 /* Retry until the cluster admits this node, and append its encoded configuration to
  * `configuration`. `marker` is the data directory's commit marker, or NULL. A refusal is logged
- * as an error. */
+ * as an error. With options->is_rejoining, a cluster that does not list this node counts as one. */
 MUST_CHECK enum join_result join_cluster(struct log *log, const struct options *options,
                                          const struct redis_client_options *client,
                                          const struct commit_marker *marker,

@@ -208,7 +208,9 @@ CONTROL(6, BOOTSTRAP, bootstrap, bootstrap_on_frame, &node->bootstrap, true,
 /* The receiver is no longer a member, and must exit. */
 CONTROL(7, REMOVED, removed, removed_on_notice, &node->removed, true,
     FIELD_BYTES(1, name)           /* The receiver's. */
-    FIELD_BYTES(2, client_address) /* The sender's. */)
+    FIELD_BYTES(2, client_address) /* The sender's. */
+    /* The receiver is empty, and a later member has its name and address. */
+    FIELD_NUMBER(3, bool, is_listed))
 
 /* The sender does not know the type of the frame whose `request` this one repeats. */
 CONTROL(8, UNSUPPORTED, unsupported, peer_query_on_response, &node->queries, true, )

@@ -149,7 +149,8 @@ struct cluster_view {
     bool has_duplicate;       /* Another process uses this node's id. */
     const char
         *other_side; /* A member that `ringfort recover` has split from this node, or NULL. */
-    bool is_recovered_side; /* With other_side: this node has followed that recovery. */
+    bool is_recovered_side;    /* With other_side: this node has followed that recovery. */
+    const char *other_cluster; /* A member of another cluster that dials this node, or NULL. */
     /* The node is serving, and some partition has had a live quorum, or a database a sloppy one,
      * since the start. Commands are attempted before that, because some of them need no quorum. */
     bool ready;

@@ -110,6 +110,14 @@ static void check_split(struct collector *to)
                     ? "is running, although `ringfort recover` has declared it lost"
                     : "is in a separate cluster since `ringfort recover` was run there"));
     }
+    if (view->other_cluster != NULL) {
+        add(to, ALERT_CLUSTER_SPLIT,
+            arena_printf(to->arena,
+                         "%s, a member of another cluster, dials this node: keep all data "
+                         "directories, and see \"Another cluster dials a node\" in "
+                         "docs/operating/troubleshooting.md",
+                         view->other_cluster));
+    }
 }
 
 static void check_region_reach(struct collector *to)

@@ -303,6 +303,7 @@
     X(split_any_meeting_counts, 14, "members that return together after recover stop")             \
     X(split_survivor_believed, 14, "a returned member does not count a survivor's run as its own") \
     X(split_returned_starts, 14, "a returned member that knows of recover never serves")           \
+    X(founds_without_wait, 14, "an empty node listens for its cluster before it creates one")      \
     X(split_router_believed, 14, "a router does not vouch for a returned member")                  \
     X(split_not_passed_on, 14, "a restarted member stays with a running majority")                 \
     X(split_stops_before_peers, 14, "a starting member hears its own side before it stops")        \

@@ -512,8 +512,8 @@ def initial_members_keep_their_partitions_without_the_option(binary):
     listed = ",".join(f"a{number}@127.0.0.1:{base + 1000 + number}" for number in (1, 2, 3))
     nodes = [Alone(binary, root, base, number, more=["--initial-members", listed]) for number in (1, 2, 3)]
 
-    def start_and_check(node):
-        node.launch(node.command)
+    def start_and_check(node, *more):
+        node.launch([*node.command, *more])
         wait_members(nodes)
         with Connection(node.port) as connection:
             check_equal(connection.call("CONFIG", "GET", "partitions")[1], b"16", f"the partitions of {node.name}")
@@ -537,18 +537,12 @@ def initial_members_keep_their_partitions_without_the_option(binary):
         start_and_check(nodes[1])
         # The first member dials the others, and the last one is dialed.
         for node, lost in (nodes[0], ""), (nodes[2], "store"):
-            node.terminate()
-            shutil.rmtree(os.path.join(node.directory, lost))
-            os.truncate(node.log, 0)
-            node.launch([*node.command, "--partitions", "32"])
-            wait_until(
-                lambda: re.search(r"partitions = (32, but a\d has 16|16, but a\d has 32)", read_text(node.log)),
-                "the refusal has both numbers",
-            )
-            node.terminate()
-            start_and_check(node)
-            node.terminate()
-            start_and_check(node)
+            for more in [], ["--partitions", "32"]:
+                node.terminate()
+                shutil.rmtree(os.path.join(node.directory, lost))
+                start_and_check(node, *more)
+                node.terminate()
+                start_and_check(node)
         nodes.append(Alone(binary, root, base, 4, nodes[0], ["--partitions", "32"]))
         wait_until(lambda: "the cluster was created with 16" in read_text(nodes[3].log), "a joining node warns")
     except Failed:

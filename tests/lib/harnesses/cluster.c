@@ -853,6 +853,7 @@ void cluster_init(struct cluster *cluster, unsigned hosts_count)
     };
     options_init(cluster->options);
     cluster->options->allow_open = ALLOW_OPEN_YES;
+    cluster->options->founding_wait_ms = 0;
     heap_init(&cluster->events);
     heap_init(&cluster->timers);
     list_init(&cluster->held);

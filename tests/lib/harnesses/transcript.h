@@ -38,6 +38,8 @@
  *
  *     start n2 | stop n2        start a node, or shut it down gracefully
  *     start n2 scrubbing        start a node that stopped at the beginning of a scrub
+ *     start n2 alone            start a node without initial-members or join, and with the default
+ *                               founding-wait-ms; a further word is its cluster-name
  *     kill n2                   kill -9
  *     kill n2 noted             kill -9, and keep the shared-memory commit marker
  *     crash n2                  lose power

@@ -57,6 +57,7 @@ struct sim_node {
     uint32_t damaged_epoch;
     bool left;                /* The node has permanently left the cluster. */
     struct buf configuration; /* The configuration received on joining. */
+    bool is_alone; /* The process was started without join, although its disk is empty. */
     /* The rebuild is finished once this commit is durable; 0 if unknown. */
     uint64_t rebuilt_sequence;
 };

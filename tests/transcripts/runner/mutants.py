@@ -76,6 +76,7 @@ KILLED_BY = {
     "split_any_meeting_counts": "lost_members_that_return_do_not_serve",
     "split_survivor_believed": "lost_members_that_return_do_not_serve",
     "split_returned_starts": "lost_members_that_return_do_not_serve",
+    "founds_without_wait": "a_joined_node_without_its_disk_rejoins",
     "split_router_believed": "a_router_does_not_vouch_for_lost_members",
     "split_not_passed_on": "a_majority_restarts_while_it_is_cut_off",
     "split_stops_before_peers": "a_majority_restarts_while_it_is_cut_off",

@@ -246,6 +246,7 @@ TEST(every_key_has_its_default)
         {"join", ""},
         {"rejoin-id", ""},
         {"membership-file", ""},
+        {"founding-wait-ms", "9000"},
         {"replace", ""},
         {"cluster-name", "ringfort"},
         {"node-name", ""},

@@ -15,8 +15,6 @@ static struct cluster cluster;
 static unsigned frames[TYPES_COUNT], frames_count; /* Sent by all nodes. */
 static uint64_t sides[2];                          /* The links between these two sets are cut. */
 static bool drops_datagrams;
-static uint8_t last_datagram[2048];
-static size_t last_datagram_size;
 static uint16_t holder, other; /* A replica of the only partition, and a member without it. */
 
 static bool observe(struct cluster *unused, unsigned index, struct effect *effect)
@@ -28,10 +26,6 @@ static bool observe(struct cluster *unused, unsigned index, struct effect *effec
     for (size_t at = 0; at < sent.size; at += 4 + be32_at(sent.data + at)) {
         frames[sent.data[at + 4]]++;
         frames_count++;
-    }
-    if (effect->type == EFFECT_PEER_UDP) {
-        last_datagram_size = MIN(effect->peer_udp.bytes.size, sizeof(last_datagram));
-        memcpy(last_datagram, effect->peer_udp.bytes.data, last_datagram_size);
     }
     return effect->type != EFFECT_PEER_UDP || !drops_datagrams;
 }
@@ -320,29 +314,6 @@ START_TEST(a_new_member_has_twenty_seconds_to_start)
 }
 END_TEST
 
-START_TEST(a_probe_does_not_make_a_new_member_wait_for_a_dead_one)
-{
-    start(4, 1);
-    cluster_kill(&cluster, 1, false /* power */);
-    struct resp_value reply = {0};
-    for (unsigned i = 0; i < 100 && reply.type != RESP_BULK; i++) {
-        run_ms(10);
-        reply =
-            cluster_call(&cluster, 0, 0, "RF.JOIN n5 %s r0 1 LEVEL 1", cluster.hosts[4].address);
-    }
-    ck_assert_int_eq(reply.type, RESP_BULK);
-    buf_put_bytes(&cluster.hosts[4].admission, reply.text);
-    cluster_start(&cluster, 4);
-    while (core(4)->env.state < NODE_BOOTSTRAPPING) {
-        ck_assert(cluster_step(&cluster, UINT64_MAX));
-    }
-    rejoin_on_datagram(&core(4)->rejoin, (struct bytes){last_datagram, last_datagram_size});
-    run_ms(3000);
-    ck_assert(cluster_serves(&cluster, 4));
-    cluster_release(&cluster);
-}
-END_TEST
-
 /* The partners of a node may be down when it returns with an old copy of its data. */
 START_TEST(a_commit_is_known_beyond_the_partners_within_a_second)
 {
@@ -454,7 +425,6 @@ UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
           a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all,
           a_member_without_a_common_partition_holds_back_a_restart_until_it_reaches_all,
           a_corrupt_file_is_known_everywhere_and_holds_back_a_restart,
-          a_probe_does_not_make_a_new_member_wait_for_a_dead_one,
           a_dead_partner_is_reported_only_to_partners, a_report_cannot_name_an_unknown_member,
           a_commit_is_known_beyond_the_partners_within_a_second,
           a_jump_of_all_clocks_leaves_none_skewed,
