@@ -23,7 +23,7 @@ enum kind {
     KIND_POWER,       /* A KIND_NUMBER that is a power of two. */
     KIND_OR_NEVER,    /* A KIND_NUMBER, or -1, stored as UINT32_MAX. */
     KIND_OR_DEFAULT,  /* A KIND_NUMBER, or "default", stored as 0. */
-    KIND_OR_AUTO,     /* A KIND_NUMBER, or "auto", stored as 0. */
+    KIND_OR_AUTO,     /* A KIND_NUMBER, or "auto", stored as word_value. */
     KIND_REPLICAS,    /* A KIND_NUMBER, or a count per region. */
     KIND_SIZE,        /* A 64-bit size with an optional unit; "auto" if that is the default. */
     KIND_MEMORY,      /* A size with the units of Redis, which is shown in bytes. */
@@ -144,6 +144,12 @@ static const char *size_text(uint64_t value, char text[32])
 
 /* --- Setting and getting one option ----------------------------------------------------------- */
 
+/* Return how the word "auto" or "default" is stored: as a number outside the option's range. */
+static uint32_t word_value(const struct option *option)
+{
+    return option->min > 0 ? 0 : UINT32_MAX;
+}
+
 static enum err set_number(const struct option *option, void *field, const char *value,
                            struct buf *error)
 {
@@ -153,7 +159,7 @@ static enum err set_number(const struct option *option, void *field, const char 
     if ((option->kind == KIND_OR_DEFAULT && strcmp(value, "default") == 0) ||
         (option->kind == KIND_OR_AUTO && strcmp(value, "auto") == 0)) {
         fits = true;
-        number = 0;
+        number = word_value(option);
     }
     if (option->kind == KIND_OR_NEVER && strcmp(value, "-1") == 0) {
         fits = true;
@@ -512,7 +518,7 @@ const char *options_get(const struct options *options, const char *key, struct a
     switch (option->kind) {
     case KIND_OR_DEFAULT:
     case KIND_OR_AUTO:
-        if (number == 0) {
+        if (number == word_value(option)) {
             return option->kind == KIND_OR_AUTO ? "auto" : "default";
         }
         return arena_printf(arena, "%u", number);

@@ -106,6 +106,8 @@ struct options_database {
 
 /* The value "auto" of a size option. */
 #define OPTIONS_AUTO UINT64_MAX
+/* The value "auto" of users-max-stale-ms. */
+#define OPTIONS_USERS_STALE_AUTO UINT32_MAX
 
 /* config/table.h has the fields of the options. A listener that is off is "", and -1 is
  * UINT32_MAX. The shell replaces OPTIONS_AUTO in cache-bytes by a size, and `instances` of 0, which

@@ -35,11 +35,12 @@ enum cluster_query_kind {
 
     /* The node answers these. */
     CLUSTER_QUERY_SNAPSHOT,        /* `snapshot`, of one connection -> struct encoded_reply */
-    CLUSTER_QUERY_SHARE_USERS,     /* `catalog`, for all nodes -> bool: a majority has stored it */
+    CLUSTER_QUERY_SHARE_USERS,     /* `catalog`, for all nodes -> struct users_shared */
     CLUSTER_QUERY_SERVERS,         /* `server`, to other nodes -> struct member_responses */
     CLUSTER_QUERY_DURABLE,         /* Waits until all that is stored so far is durable -> true */
     CLUSTER_QUERY_BARRIER,         /* `barrier`, to other nodes -> their struct client_counts */
     CLUSTER_QUERY_MEMBER_SNAPSHOT, /* `snapshot`, on any member -> struct snapshot_member_reply */
+    CLUSTER_QUERY_RESERVE_USERS,   /* -> uint64_t: the version of the next catalog; 0 on failure */
 };
 
 struct cluster_query {

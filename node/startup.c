@@ -250,6 +250,9 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
     } else if (is_named(name, USER_REPLICATION_RECORD)) {
         suspect_corruption(node, user_replication_load(&node->user_replication, value),
                            "the record of the users");
+    } else if (is_named(name, USER_REPLICATION_BALLOT_RECORD)) {
+        suspect_corruption(node, user_replication_load_ballot(&node->user_replication, value),
+                           "the ballot of the users");
     } else if (is_named(name, "scrub")) {
         keyspace_recover_scrub(keyspace, value);
     } else if (is_named(name, "scrub-sum")) {

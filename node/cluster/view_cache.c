@@ -511,7 +511,7 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
         durability->rebuilding && (durability->no_replicas || durability->deadlocked);
     view->users = user_replication_state(cache->user_replication);
     view->serving = env->state == NODE_SERVING && !view->rebuilding && !view->has_duplicate &&
-                    view->users == USERS_CURRENT;
+                    users_allow_service(view->users);
     view->ready = view->serving && cache->had_quorum;
     view->has_caught_up = view->has_caught_up || is_caught_up(cache);
     view->waiting = view->ready ? NULL : not_ready_reason(cache);

@@ -272,7 +272,11 @@ CONTROL(129, PUBLISH_CHUNK_ACK, publish_chunk_ack, pubsub_bus_on_chunk_ack, &nod
 /* The state of the catalog of users. */
 CONTROL(132, USERS, users, user_replication_on_frame, &node->user_replication, true,
     FIELD_NUMBER(1, uint64_t, stored) /* The version that the sender has stored. */
-    FIELD_BYTES(2, catalog)           /* The sender's newest one, or empty. */)
+    FIELD_BYTES(2, catalog)           /* The sender's newest one, or empty. */
+    /* The highest ballot that the sender has stored. From feature level 4. */
+    FIELD_NUMBER(3, uint64_t, promised)
+    /* With an explicit `users-max-stale-ms`, the sender stops all databases in a minority. */
+    FIELD_NUMBER(4, bool, stops_all))
 
 /* A request to the receiver's Redis server. An unknown topic is answered with UNSUPPORTED. */
 CONTROL(133, SERVER_QUERY, server_query, server_query_on_request, &node->server_query, true,
@@ -330,6 +334,7 @@ CONTROL(141, WINDOW_PROBE, window_probe, link_on_window_probe, &node->links, tru
     FIELD_NUMBER(2, uint64_t, sent)      /* The total size of the large frames so far. */
     FIELD_NUMBER(3, uint32_t, in_flight) /* The part of it that no echo had covered. */
     FIELD_NUMBER(4, uint64_t, sent_ns)   /* The monotonic clock of the probe's sender. */)
+
 
 #undef CONTROL
 #undef CONTROL_OF

@@ -89,7 +89,8 @@ static void request_snapshot(struct snapshots *snapshots, uint64_t client, struc
     unsigned index = find_state(snapshots, SNAPSHOT_FREE);
     unsigned usable = STORAGE_SNAPSHOTS_MAX - ((client & SNAPSHOTS_INDIRECT_CLIENT) != 0);
 
-    if (snapshots->env->state != NODE_SERVING || !view_cache_get(snapshots->view)->serving) {
+    if (snapshots->env->state != NODE_SERVING || !view_cache_get(snapshots->view)->serving ||
+        view_cache_get(snapshots->view)->users == USERS_STALE) {
         refuse(waiter, "LOADING this node is not serving requests");
     } else if (index >= usable) {
         refuse(waiter, "BUSY too many backups and exports are reading from this node");

@@ -361,6 +361,16 @@ bool acl_is_open(const struct acl *acl)
     return acl->default_user->nopass && acl->default_user->on;
 }
 
+bool acl_has_passwords(const struct acl *acl)
+{
+    LIST_FOR (item, acl_users(acl)) {
+        if (CONTAINER_OF(item, struct acl_user, link)->passwords.size > 0) {
+            return true;
+        }
+    }
+    return !acl_is_open(acl);
+}
+
 struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, struct bytes password)
 {
     struct acl_user *user = acl_find(acl, name);

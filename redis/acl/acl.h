@@ -97,6 +97,8 @@ struct acl_user *acl_find(const struct acl *acl, struct bytes name);
 void acl_set_password(struct acl *acl, const char *password);
 /* Return whether a new connection is authenticated as "default" without AUTH. */
 bool acl_is_open(const struct acl *acl);
+/* Return whether any user has a password, or "default" is not open. */
+bool acl_has_passwords(const struct acl *acl);
 /* Return the named user if it is enabled and accepts the password, otherwise NULL. */
 struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, struct bytes password);
 

@@ -221,6 +221,15 @@ void acl_catalog_set_settings(struct bytes base, struct bytes settings, struct b
     set_version(next, base);
 }
 
+void acl_catalog_set_version(struct bytes base, uint64_t version, struct buf *next)
+{
+    struct reader in = entries_of(base);
+
+    put_head(next, acl_catalog_settings(base));
+    buf_put_bytes(next, reader_bytes(&in, reader_left(&in)));
+    be64_set(next->data, version);
+}
+
 static uint32_t count_users(const struct acl *acl, struct bytes catalog)
 {
     struct entry entry, unused;

@@ -8,8 +8,9 @@
  *
  * A definition (acl.h) has password hashes but no passwords. An empty definition marks a deleted
  * user. The newest entry is last. The upper half of the version counts the changes, and the lower
- * half is a hash of the content, so that any two catalogs are ordered. The empty string is the
- * catalog with version 0.
+ * half is a hash of the content, so that any two catalogs are ordered. From feature level 4, a
+ * ballot (node/cluster/user_replication.h) replaces that version. The empty string is the catalog
+ * with version 0.
  *
  * A node's users are those of its configuration, with the entries of the catalog taking precedence.
  * As an exception, the catalog cannot open a "default" that the configuration has closed. Pure. */
@@ -58,6 +59,8 @@ uint32_t acl_catalog_delete_users(const struct acl *acl, struct bytes base,
 /* Write to the empty buffer `next` the catalog that has the users of `base` and these settings. It
  * equals `base` if that has the same settings. */
 void acl_catalog_set_settings(struct bytes base, struct bytes settings, struct buf *next);
+/* Write to the empty buffer `next` the catalog that has the content of `base` and this version. */
+void acl_catalog_set_version(struct bytes base, uint64_t version, struct buf *next);
 
 /* Make the users of `acl` those of the configuration and of `catalog`, which is copied. */
 void acl_catalog_install(struct acl *acl, struct bytes catalog,

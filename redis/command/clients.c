@@ -443,6 +443,18 @@ bool clients_need_password(const struct clients *clients)
     return !acl_is_open(clients->acl);
 }
 
+void clients_on_users_expired(struct clients *clients, struct now now)
+{
+    enter(clients, now);
+    users_expire(clients);
+    leave(clients);
+}
+
+bool clients_have_passwords(const struct clients *clients)
+{
+    return acl_has_passwords(clients->acl);
+}
+
 /* ---- Pub/sub ---- */
 
 void clients_on_published(struct clients *clients, struct now now,

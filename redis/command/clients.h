@@ -87,6 +87,10 @@ bool clients_respond(struct clients *clients, struct now now, enum server_topic 
 MUST_CHECK bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog);
 /* Return whether the user "default" needs a password, or is off. */
 bool clients_need_password(const struct clients *clients);
+/* Handle the beginning of USERS_UNCONFIRMED on a node that has been serving; see users_expire. */
+void clients_on_users_expired(struct clients *clients, struct now now);
+/* Return true if any user has a password, or if "default" is off. */
+bool clients_have_passwords(const struct clients *clients);
 
 /* ---- Pub/sub ---- */
 

@@ -261,7 +261,7 @@ static bool plan(struct invocation *in, struct survey *survey, bool *is_atomic)
     } else if (survey->misfit != NULL) {
         data_reply_no_transactions(&in->reply, "ERR", "exec", survey->misfit_database);
     }
-    return survey->misfit == NULL && transact_check_options(in);
+    return survey->misfit == NULL && hold_admits_transaction(in) && transact_check_options(in);
 }
 
 /* ---- EXEC: the replies ---- */

@@ -10,7 +10,7 @@
      0, 0, 0, NULL, "", "1.0.0", "module",
      "Raises this connection's limits, on behalf of ringfort restore and ringfort import.",
      "", PATH_HANDLER, run_rf_bulkload, 0},
-    {"rf.bulkwrite", 2, {UNTUNABLE_WRITE, DENYOOM}, "write admin noscript no_multi",
+    {"rf.bulkwrite", 2, {UNTUNABLE_WRITE, DENYOOM, SERVING}, "write admin noscript no_multi",
      "write admin slow dangerous", 0, 0, 0, NULL, "", "1.0.0", "module",
      "Replaces many keys of one partition, on behalf of ringfort restore and ringfort import.",
      "batch:string", PATH_HANDLER, run_rf_bulkwrite, 0},
@@ -149,7 +149,7 @@
      "[INSTANCES=count:integer] [PROOF=proof:string] [DIRECTORY=ids:string] "
      "[OPTIONS=list:string] [VERSION=version:string] [LEVEL=level:integer] [=plan:PLAN]",
      PATH_HANDLER, run_rf_join, 0},
-    {"rf.largest", 1, {UNTUNABLE_READ, EXCLUSIVE}, "readonly noscript no_multi",
+    {"rf.largest", 1, {UNTUNABLE_READ, EXCLUSIVE, SERVING}, "readonly noscript no_multi",
      "keyspace read slow dangerous", 0, 0, 0, NULL, "", "2.0.0", "module",
      "Lists the largest keys of the database that scrubbing has found, with their current sizes.",
      "", PATH_HANDLER, run_rf_largest, 0},

@@ -118,11 +118,26 @@ struct view_member {
 /* The characters of view.map: the partition has a quorum, is in handoff, or has no quorum. */
 enum { VIEW_QUORUM = '.', VIEW_MOVES = '>', VIEW_LOST = '!' };
 
-/* Whether a node may rely on its copy of the users. It serves only with USERS_CURRENT. */
+/* Whether a node may rely on its copy of the users. It serves only in the first two states. */
 enum users_state {
     USERS_CURRENT,
+    USERS_STALE,       /* Like USERS_UNCONFIRMED, but its quorum databases keep serving. */
     USERS_LOADING,     /* The node is starting. */
+    USERS_RESUMING,    /* The node has just resumed after a long pause, and is asking its peers. */
     USERS_UNCONFIRMED, /* The node has started, but reaches too few members to know. */
+};
+
+static inline bool users_allow_service(enum users_state state)
+{
+    return state <= USERS_STALE;
+}
+
+/* What has become of a new catalog of users. */
+struct users_shared {
+    bool has_majority;
+    /* The names of the members that have not confirmed it, and that keep serving their quorum
+     * databases without it. NULL if there are none. */
+    const char *unconfirmed;
 };
 
 /* A snapshot of the cluster as one node sees it. The node owns the snapshot and everything that it
@@ -203,6 +218,9 @@ struct publication {
     /* If not 0, only the subscriptions that were confirmed before this monotonic time receive it.
      */
     uint64_t published_before_ns;
+    /* The message itself was dropped on its way, so its subscribers must be disconnected. With
+     * CHANNEL_PATTERN, that applies to the subscribers of all channels. */
+    bool is_lost;
 };
 
 /* What has become of a message that this node has published. */

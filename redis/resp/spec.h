@@ -43,7 +43,7 @@ struct command_traits {
         bool subscriber;      /* Allowed on a RESP2 connection that has subscriptions. */
         bool no_pause;        /* Runs during CLIENT PAUSE ALL. */
         bool needs_peers;     /* Waits while a starting node connects to its peers. */
-        bool needs_service;   /* Refused like a read while the node is not serving. */
+        bool needs_service;   /* Refused unless the node serves all its databases. */
         bool changes_members; /* Needs service, but may be the remedy for unconfirmed users. */
         bool password;        /* Checks a password, so login throttling applies. */
         bool password_option; /* Can check a password if it has 5 or more arguments. */

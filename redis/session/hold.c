@@ -97,7 +97,8 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
 bool hold_is_starting(const struct clients *clients, const struct cluster_view *view)
 {
     return !clients->hold->draining && (!view->rebuilding || view->users != USERS_CURRENT) &&
-           !view->has_duplicate && clients->now.ns < clients->started_ns + STARTUP_NS;
+           !view->has_duplicate &&
+           (clients->now.ns < clients->started_ns + STARTUP_NS || view->users == USERS_RESUMING);
 }
 
 void hold_drain(struct clients *clients, bool finish)
@@ -149,13 +150,38 @@ static bool refuse(struct invocation *in, const struct cluster_view *view)
     return false;
 }
 
+static bool refuse_stale(struct invocation *in)
+{
+    reply_error(&in->reply, "LOADING Ringfort serves only its quorum databases on this node, until "
+                            "half of the members have confirmed its users");
+    return false;
+}
+
+/* Decide on a command at a node with USERS_STALE. Scripts and functions are in no database. */
+static bool admits_with_stale_users(struct invocation *in)
+{
+    const struct command *command = in->command;
+    bool uses_data = command_accesses_data(command) ||
+                     (command->uses_cluster != NULL && command->uses_cluster(in));
+    bool is_exempt = options_is_quorum_database(in->clients->options, in->session->database) &&
+                     strcmp(command->group, "scripting") != 0;
+
+    return (!command->traits.admission.needs_service && (!uses_data || is_exempt)) ||
+           refuse_stale(in);
+}
+
+bool hold_admits_transaction(struct invocation *in)
+{
+    return clients_view(in->clients)->users != USERS_STALE || refuse_stale(in);
+}
+
 bool hold_admits_data(struct invocation *in)
 {
     const struct cluster_view *view = clients_view(in->clients);
 
     if (may_access_data(in, view)) {
         in->must_hold = false;
-        return true;
+        return view->users != USERS_STALE || admits_with_stale_users(in);
     }
     in->must_hold = in->call == NULL && !arrived_before_drain(in->session, NULL) &&
                     (in->clients->hold->draining || hold_is_starting(in->clients, view));
@@ -167,7 +193,7 @@ static bool admits_without_service(struct invocation *in, const struct cluster_v
 {
     const struct command *command = in->command;
     bool uses_cluster = command->uses_cluster != NULL && command->uses_cluster(in);
-    bool has_users = view->users == USERS_CURRENT;
+    bool has_users = users_allow_service(view->users);
     bool waits = !has_users || uses_cluster || command->traits.admission.needs_peers ||
                  command->traits.admission.password ||
                  (command->traits.admission.password_option && in->argc >= 5);
@@ -188,7 +214,10 @@ bool hold_admits(struct invocation *in)
     }
     const struct cluster_view *view = clients_view(in->clients);
     in->must_hold = false;
-    return view->serving || admits_without_service(in, view);
+    if (!view->serving) {
+        return admits_without_service(in, view);
+    }
+    return view->users != USERS_STALE || admits_with_stale_users(in);
 }
 
 void hold_schedule_retry(struct clients *clients)

@@ -8,6 +8,9 @@
  *     needs_peers                    -LOADING unless the users are confirmed
  *     none of these                  runs in every state, so that an operator can examine the node
  *
+ * A node with USERS_STALE serves only its quorum databases. It refuses the reads and writes of the
+ * others, transactions, scripts, and the commands with needs_service.
+ *
  * A node listens before it serves, and usually serves within two seconds. Few clients retry after
  * -LOADING, so commands wait during the first five seconds instead of failing. A stopping node
  * finishes the commands that had already arrived and answers no new ones. Its connections close
@@ -33,7 +36,7 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
 
 /* Return true during the startup period in which a node that is not serving holds commands. A node
  * that has lost data or has a duplicate id will not serve soon, and has no such period, except that
- * the former waits for the users. */
+ * the former waits for the users. USERS_RESUMING is such a period too. */
 bool hold_is_starting(const struct clients *clients, const struct cluster_view *view);
 /* Begin the shutdown. If `finish` is set and no pause is in effect, the requests that have already
  * arrived may still run. */
@@ -47,5 +50,8 @@ bool hold_is_draining(const struct clients *clients);
 bool hold_admits(struct invocation *in);
 /* Decide like hold_admits on a request that accesses data, whatever its command is. */
 bool hold_admits_data(struct invocation *in);
+/* Return false after replying with -LOADING if the node serves only its quorum databases. A
+ * transaction can select any database. */
+bool hold_admits_transaction(struct invocation *in);
 /* Schedule a retry of the sessions with BLOCK_START. A stopping node never retries them. */
 void hold_schedule_retry(struct clients *clients);

@@ -110,6 +110,10 @@
     X(message_not_held, 19, "a message waits for those that it follows")                           \
     X(late_message_passed_over, 19, "a message is awaited while its transaction is in flight")     \
     X(publish_not_awaited, 19, "PUBLISH replies after the other nodes have delivered the message") \
+    X(users_never_expire, 0, "a node in a minority stops relying on its users")                    \
+    X(users_answer_renews, 0, "only the answer to a recent PING confirms the users")               \
+    X(users_base_outdated, 0, "a change of users begins with the newest catalog of a majority")    \
+    X(users_late_store_counts, 0, "a member confirms no change after a higher ballot")             \
     X(subscriber_lease_endless, 19, "a message is discarded only under a lease")                   \
     X(kept_message_overtaken, 19, "the messages kept for a member precede any later one")          \
     X(double_coordination, 17, "a node that forwards a write does not also coordinate it")         \

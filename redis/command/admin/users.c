@@ -14,6 +14,7 @@
 #include "redis/session/outcome.h"
 #include "redis/tracking/tracking.h"
 #include "redis/types/program.h"
+#include "ring/membership/feature_level.h"
 
 #define CATALOG_KEY BYTES_LITERAL("users")
 #define PASSWORD_NAME BYTES_LITERAL("requirepass")
@@ -152,6 +153,22 @@ void apply_catalog_change(struct data_call *call)
 
 /* ---- The command ---- */
 
+/* The state of a call. */
+struct request {
+    bool is_partly_applied; /* See struct settings_change. */
+    bool revokes;
+    uint32_t deleted_count;
+    struct buf args, error;
+};
+
+static void release_request(struct call *call)
+{
+    struct request *request = call->state;
+
+    buf_release(&request->args);
+    buf_release(&request->error);
+}
+
 static void finish(struct call *call)
 {
     if (call->session != NULL) {
@@ -181,10 +198,10 @@ static void reply_invalid(struct reply *reply, struct bytes error)
 
 static void on_shared(struct call *call, const void *answer)
 {
-    const bool *is_stored = answer;
-    const struct change *change = call->state;
+    const struct users_shared *shared = answer;
+    const struct request *request = call->state;
 
-    if (!*is_stored) {
+    if (!shared->has_majority) {
         fail(call, bytes_of(arena_printf(&call->clients->arena,
                                          "UNCERTAIN fewer than a majority of the members have "
                                          "confirmed the change of %ss; it may still take effect, "
@@ -193,10 +210,15 @@ static void on_shared(struct call *call, const void *answer)
         return;
     }
     struct reply reply = call_reply(call);
-    if (change->error.size > 0) {
-        reply_invalid(&reply, change->error);
+    if (request->error.size > 0) {
+        reply_invalid(&reply, buf_bytes(&request->error));
+    } else if (request->revokes && shared->unconfirmed != NULL) {
+        reply_error_printf(&reply,
+                           "UNCERTAIN the revocation is in effect, except in the quorum databases "
+                           "of the members that have not confirmed it: %s",
+                           shared->unconfirmed);
     } else if (strcmp(call->command->name, "acl|deluser") == 0) {
-        reply_integer(&reply, change->deleted_count);
+        reply_integer(&reply, request->deleted_count);
     } else {
         reply_ok(&reply);
     }
@@ -222,21 +244,65 @@ static struct bytes failure_text(const struct call *call, enum outcome outcome)
     return bytes_of(arena_printf(arena, "%s; no %s was changed", cause, subject_of(call)));
 }
 
+/* Reply to a call that has not made a new catalog. */
+static void fail_unchanged(struct call *call, enum outcome outcome)
+{
+    const struct request *request = call->state;
+
+    if (outcome == OUTCOME_CLIENT_LEFT && !request->is_partly_applied) {
+        struct reply reply = call_reply(call);
+        outcome_reply_txn_error(&reply, call->clients, &(struct txn_result){.outcome = outcome});
+        finish(call);
+    } else {
+        fail(call, failure_text(call, request->is_partly_applied ? OUTCOME_UNCERTAIN : outcome));
+    }
+}
+
+/* An error can mean that an earlier attempt has changed the catalog but has not shared it, as when
+ * a password is removed twice. The client therefore gets the error only after it is shared. */
+static void share(struct call *call, struct change change)
+{
+    struct request *request = call->state;
+
+    request->deleted_count = change.deleted_count;
+    buf_put_bytes(&request->error, change.error);
+    struct cluster_query query = {CLUSTER_QUERY_SHARE_USERS, .catalog = change.catalog};
+    operation_query(call, query, on_shared, &(struct users_shared){.has_majority = false});
+}
+
+static void on_reserved(struct call *call, const void *answer)
+{
+    const uint64_t *version = answer;
+    const struct request *request = call->state;
+    const struct data_host host = {.options = call->clients->options, .acl = call->clients->acl};
+    struct buf result, next;
+    uint32_t argc;
+
+    if (*version == 0 || cutoff_has_passed(&call->cutoff, call->clients->now.ns)) {
+        fail_unchanged(call, *version == 0 ? OUTCOME_NO_QUORUM : OUTCOME_CLIENT_LEFT);
+        return;
+    }
+    const struct bytes *argv =
+        command_args_unpack(&call->clients->arena, buf_bytes(&request->args), &argc);
+    buf_init(&result, SIZE_MAX);
+    buf_init(&next, SIZE_MAX);
+    struct change change =
+        change_catalog(&host, acl_catalog_installed(host.acl), argv, argc, &result);
+    acl_catalog_set_version(change.catalog, *version, &next);
+    change.catalog = buf_bytes(&next);
+    share(call, change);
+    buf_release(&next);
+    buf_release(&result);
+}
+
 static void on_committed(struct call *call, const void *answer)
 {
     const struct txn_result *result = answer;
-    const bool *is_partly_applied = call->state;
     struct program_output output;
     struct program_result applied;
 
-    if (result->outcome == OUTCOME_CLIENT_LEFT && !*is_partly_applied) {
-        struct reply reply = call_reply(call);
-        outcome_reply_txn_error(&reply, call->clients, result);
-        finish(call);
-        return;
-    }
     if (result->outcome != OUTCOME_DONE) {
-        fail(call, failure_text(call, *is_partly_applied ? OUTCOME_UNCERTAIN : result->outcome));
+        fail_unchanged(call, result->outcome);
         return;
     }
     if (!program_output_parse(result->output, &output) || output.outcome != PROGRAM_RAN ||
@@ -259,16 +325,7 @@ static void on_committed(struct call *call, const void *answer)
         fail(call, failure_text(call, OUTCOME_UNCERTAIN));
         return;
     }
-    /* An error can mean that an earlier attempt was committed but never shared, as when a password
-     * is removed twice. The client therefore gets the error only after the catalog is shared. */
-    struct change *kept = call_set_state(call, mem_alloc(sizeof(*kept) + change.error.size), NULL);
-    *kept = (struct change){.deleted_count = change.deleted_count,
-                            .error = {(const uint8_t *)(kept + 1), change.error.size}};
-    if (change.error.size > 0) {
-        memcpy(kept + 1, change.error.data, change.error.size);
-    }
-    struct cluster_query query = {CLUSTER_QUERY_SHARE_USERS, .catalog = change.catalog};
-    operation_query(call, query, on_shared, &(bool){false});
+    share(call, change);
 }
 
 bool users_check_cluster(struct invocation *in)
@@ -310,8 +367,7 @@ static struct bytes without_password(struct arena *arena, struct bytes rule)
     return buf_bytes(&hashed);
 }
 
-static enum run start(struct invocation *in, const struct bytes *argv, uint32_t argc,
-                      bool is_partly_applied)
+static void start_transaction(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     struct bytes key = key_encode(&in->clients->arena, USERS_DATABASE, CATALOG_KEY);
     struct buf program;
@@ -319,8 +375,6 @@ static enum run start(struct invocation *in, const struct bytes *argv, uint32_t 
     buf_init(&program, CLIENTS_BUF_SIZE_MAX);
     program_begin(&program, &(struct program_header){.resp = 2});
     program_add(&program, 0, argv, argc);
-    *(bool *)call_set_state(in->call, mem_alloc(sizeof(bool)), NULL) = is_partly_applied;
-    in->session->changes_users = true;
     operation_transact(in->call,
                        &(struct txn_request){.program = buf_bytes(&program),
                                              .keys = &key,
@@ -329,7 +383,54 @@ static enum run start(struct invocation *in, const struct bytes *argv, uint32_t 
                                              .local = true},
                        on_committed);
     buf_release(&program);
+}
+
+static enum run start(struct invocation *in, const struct bytes *argv, uint32_t argc,
+                      struct request first)
+{
+    struct request *request = call_set_state(in->call, mem_alloc(sizeof(first)), release_request);
+
+    *request = first;
+    buf_init(&request->args, SIZE_MAX);
+    buf_init(&request->error, SIZE_MAX);
+    in->session->changes_users = true;
+    if (clients_view(in->clients)->agreed->feature_level < FEATURE_LEVEL_3_0) {
+        start_transaction(in, argv, argc);
+        return RUN_STARTED;
+    }
+    command_args_pack(&request->args, argv, argc);
+    operation_query(in->call, (struct cluster_query){.kind = CLUSTER_QUERY_RESERVE_USERS},
+                    on_reserved, &(uint64_t){0});
     return RUN_STARTED;
+}
+
+/* Return true if a rule of ACL SETUSER can take a right away from `user`. */
+static bool rule_revokes(const struct acl_user *user, struct bytes rule)
+{
+    static const char WORDS[] =
+        "off nocommands clearselectors reset resetpass resetkeys resetchannels";
+
+    return rule.size > 0 && (strchr(user->nopass ? "-<!>#" : "-<!", rule.data[0]) != NULL ||
+                             command_has_word(WORDS, rule));
+}
+
+/* Return true if ACL SETUSER or ACL DELUSER is a revocation. The words of the command decide, and
+ * not its effect on this node, so that a repeated command gets the same reply. */
+static bool is_revocation(const struct acl *acl, const struct bytes *argv, uint32_t argc)
+{
+    const struct acl_user *user = acl_find(acl, argv[2]);
+    bool revokes = false;
+
+    if (bytes_equal_nocase(argv[1], "deluser")) {
+        for (uint32_t i = 2; i < argc && !revokes; i++) {
+            revokes = acl_find(acl, argv[i]) != NULL || acl_catalog_has(acl, argv[i]);
+        }
+    } else if (user != NULL) {
+        for (uint32_t i = 3; i < argc && !revokes; i++) {
+            revokes = rule_revokes(user, argv[i]);
+        }
+    }
+    return revokes;
 }
 
 enum run run_acl_change(struct invocation *in)
@@ -357,7 +458,8 @@ enum run run_acl_change(struct invocation *in)
     for (uint32_t i = 3; i < in->argc && bytes_equal_nocase(argv[1], "setuser"); i++) {
         argv[i] = without_password(&in->clients->arena, argv[i]);
     }
-    return start(in, argv, in->argc, false /* is_partly_applied */);
+    return start(in, argv, in->argc,
+                 (struct request){.revokes = is_revocation(host.acl, argv, in->argc)});
 }
 
 enum run users_change_settings(struct invocation *in, const struct settings_change *change)
@@ -377,7 +479,10 @@ enum run users_change_settings(struct invocation *in, const struct settings_chan
         argv[argc++] = PASSWORD_NAME;
         argv[argc++] = without_password(arena, bytes_of(rule));
     }
-    return start(in, argv, argc, change->is_partly_applied);
+    return start(
+        in, argv, argc,
+        (struct request){.is_partly_applied = change->is_partly_applied,
+                         .revokes = change->password != NULL && change->password[0] != '\0'});
 }
 
 /* ---- Open connections ---- */
@@ -482,6 +587,20 @@ static void on_user_removing(void *context, const struct acl_user *user)
         }
     }
     accounts_close(context, user);
+}
+
+void users_expire(struct clients *clients)
+{
+    LIST_FOR_SAFE (item, after, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        bool is_operator =
+            session->user == acl_default(clients->acl) || login_is_subcommand(session->address);
+        bool listens = session->mode.monitor || (pubsub_is_subscriber(session) &&
+                                                 session->listener_mode != LISTENER_SENTINEL);
+        if (!is_operator || listens) {
+            disconnect(session);
+        }
+    }
 }
 
 bool users_install(struct clients *clients, struct bytes catalog)

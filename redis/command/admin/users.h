@@ -1,13 +1,12 @@
 /* redis/command/admin/users.h - changes the catalog of users and settings, and applies the users.
  *
- *     ACL SETUSER --> transaction --> clients_io.query --> users_install, on every node
- *                                             |
- *                                             +--> reply, once a majority has stored the catalog
+ *     ACL SETUSER --> reserve a version --> change the catalog --> users_install, on every node
+ *                                                  |
+ *                                                  +--> reply, once a majority has stored it
  *
- * The catalog (redis/acl/catalog.h) is a record of an internal database, as the libraries of
- * functions are, and a transaction on that record orders concurrent changes. Passwords are
- * hashed before the transaction starts. Authentication cannot wait for a
- * quorum, so each node also keeps a copy of the catalog (node/cluster/user_replication.h). Pure. */
+ * Each node has a copy of the catalog (redis/acl/catalog.h), and node/cluster/user_replication.h
+ * orders concurrent changes. Below feature level 4, a transaction on a record of an internal
+ * database orders them instead, as in version 2.3. Passwords are hashed first. Pure. */
 #pragma once
 
 #include "redis/session/env.h"
@@ -16,7 +15,8 @@ struct data_call;
 
 /* ACL SETUSER name [rule ...] and ACL DELUSER name ...: change the users of the cluster. Reply with
  * OK, or with the number of deleted users. An invalid rule or the deletion of "default" is an error
- * and changes nothing, as do -LOADING, -TRYAGAIN and -MISCONF. -UNCERTAIN is possible. */
+ * and changes nothing, as do -LOADING, -TRYAGAIN and -MISCONF. -UNCERTAIN is possible, and is also
+ * the reply to a revocation that a member with a quorum database has not confirmed. */
 enum run run_acl_change(struct invocation *in);
 /* The transaction of run_acl_change and users_change_settings. Its reply is a bulk string of the
  * number of deleted users (u32) and the new catalog, or an error. */
@@ -43,3 +43,6 @@ enum run users_change_settings(struct invocation *in, const struct settings_chan
 /* Apply a catalog to this node. Close the connections of deleted and disabled users, and those that
  * subscribe, block or monitor without permission. Return false if the catalog is malformed. */
 MUST_CHECK bool users_install(struct clients *clients, struct bytes catalog);
+/* Close the connections that a node with USERS_UNCONFIRMED would not admit: those of users other
+ * than "default", unless they belong to a subcommand, and all subscribers and monitors. */
+void users_expire(struct clients *clients);

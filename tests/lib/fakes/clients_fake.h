@@ -11,6 +11,7 @@
 #include "keyspace/snapshot/request.h"
 #include "keyspace/undo/kept_flush.h"
 #include "quorum/record/key.h"
+#include "redis/acl/catalog.h"
 #include "redis/command/clients.h"
 #include "redis/host/event_log.h"
 #include "redis/session/env.h"
@@ -653,7 +654,12 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
         ck_abort_msg("the members of the fake hold no snapshots");
     case CLUSTER_QUERY_SHARE_USERS:
         ck_assert(clients_on_users(fake->clients, fake->now, pending->op.value));
-        callback_run(&pending->waiter, &(bool){true});
+        callback_run(&pending->waiter, &(struct users_shared){.has_majority = true});
+        break;
+    case CLUSTER_QUERY_RESERVE_USERS:
+        callback_run(
+            &pending->waiter,
+            &(uint64_t){acl_catalog_version(acl_catalog_installed(fake->clients->acl)) + 1});
         break;
     case CLUSTER_QUERY_DURABLE:
         callback_run(&pending->waiter, &(bool){true});
@@ -700,6 +706,7 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
     case CLUSTER_QUERY_LOG:
     case CLUSTER_QUERY_FLUSHED:
     case CLUSTER_QUERY_DURABLE:
+    case CLUSTER_QUERY_RESERVE_USERS:
         break;
     case CLUSTER_QUERY_SNAPSHOT:
         pending.op.value = query->snapshot.request->key;

@@ -272,7 +272,7 @@ TEST(every_key_has_its_default)
         {"tls-http", "no"},
         {"requirepass-file", ""},
         {"users-file", ""},
-        {"users-max-stale-ms", "0"},
+        {"users-max-stale-ms", "auto"},
         {"requirepass", ""},
         {"allow-open", "no"},
         {"log-level", "info"},
