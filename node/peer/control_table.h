@@ -335,6 +335,11 @@ CONTROL(141, WINDOW_PROBE, window_probe, link_on_window_probe, &node->links, tru
     FIELD_NUMBER(3, uint32_t, in_flight) /* The part of it that no echo had covered. */
     FIELD_NUMBER(4, uint64_t, sent_ns)   /* The monotonic clock of the probe's sender. */)
 
+/* The sender has dropped a pub/sub message for the receiver, which disconnects its subscribers.
+ * From version 3.0. */
+CONTROL(146, PUBLISH_LOST, publish_lost, pubsub_bus_on_lost, &node->bus, true,
+    FIELD_NUMBER(1, enum channel_kind, kind, .max = CHANNEL_SHARD) /* That of patterns means all. */
+    FIELD_BYTES(2, channel))
 
 #undef CONTROL
 #undef CONTROL_OF

@@ -1,5 +1,6 @@
 #include "node/peer/pubsub_bus.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "base/refbuf.h"
 #include "base/time_units.h"
@@ -14,6 +15,7 @@ enum {
     QUEUED_SIZE_MAX = 16 * 1024 * 1024,
     QUEUED_OVERHEAD = 512, /* The memory of a queued message beside its bytes. */
     BODY_OVERHEAD = 64,
+    NOTICES_SIZE_MAX = 128 * 1024,
     SLOW_MS = 200,
     STALL_FACTOR = 3, /* Times peer-alive-ms. */
 };
@@ -180,6 +182,58 @@ static void send_small(struct pubsub_bus *bus, uint16_t member,
     bus->streams[member].sent += window_size_of(publish);
 }
 
+/* -- Dropped messages. */
+
+static void send_notice(struct pubsub_bus *bus, uint16_t member, struct control_publish_lost lost)
+{
+    link_send_publication(bus->links, connection_of(bus, member),
+                          (struct control){.type = WIRE_PUBLISH_LOST, .publish_lost = lost},
+                          UINT64_MAX /* published_ns */);
+}
+
+static void send_notice_for_all(struct pubsub_bus *bus, uint16_t member)
+{
+    struct pubsub_losses *losses = &bus->streams[member].losses;
+
+    if (losses->concerns_all) {
+        losses->concerns_all = false;
+        send_notice(bus, member, (struct control_publish_lost){.kind = CHANNEL_PATTERN});
+    }
+}
+
+/* Give up a message for a member, and tell it so. The notices have a small window of their own,
+ * which each PONG opens. Channels without a known subscriber get only half of it. */
+static void drop(struct pubsub_bus *bus, uint16_t member, enum channel_kind kind,
+                 struct bytes channel)
+{
+    struct pubsub_losses *losses = &bus->streams[member].losses;
+    uint64_t now_ns = bus->env->now.ns;
+
+    bus->dropped++;
+    if (connection_of(bus, member) == NULL || losses->concerns_all || MUTANT(lost_message_untold)) {
+        return;
+    }
+    uint64_t hash = hash_seeded(channel, bus->subscribers->seed + (uint64_t)kind);
+    if (hash == losses->last_hash && now_ns == losses->last_ns) {
+        return;
+    }
+    if (bus->links->peers[member].acked_ns > losses->begun_ns) {
+        losses->size = 0;
+        losses->begun_ns = now_ns;
+    }
+    bool is_wanted = subscribers_may_receive(bus->subscribers, member, kind, channel);
+    if (losses->size < (is_wanted ? NOTICES_SIZE_MAX : NOTICES_SIZE_MAX / 2)) {
+        losses->size += channel.size + BODY_OVERHEAD;
+        losses->last_hash = hash;
+        losses->last_ns = now_ns;
+        send_notice(bus, member, (struct control_publish_lost){kind, channel});
+    } else if (is_wanted) {
+        losses->concerns_all = true;
+    } else {
+        losses->untold_ns = now_ns;
+    }
+}
+
 /* -- Messages without a known subscriber. The rules are those of model/message_routing_model.py. */
 
 static uint64_t cost_of(const struct control_publish *publish)
@@ -294,6 +348,12 @@ static bool omit(struct pubsub_bus *bus, uint16_t member, const struct control_p
 void pubsub_bus_on_subscribers(struct pubsub_bus *bus, struct connection *connection,
                                const struct control *control)
 {
+    struct pubsub_losses *losses = &bus->streams[connection->member].losses;
+
+    /* These subscriptions may have been on their way when a message was dropped in silence. */
+    if (losses->untold_ns > bus->links->peers[connection->member].acked_ns) {
+        losses->concerns_all = true;
+    }
     subscribers_on_frame(bus->subscribers, connection, control);
     send_kept(bus, connection->member);
 }
@@ -384,7 +444,7 @@ static void begin_large(struct pubsub_bus *bus)
         stream->is_slow |= connection_of(bus, i) != NULL && is_stalled(bus, i);
         if (connection_of(bus, i) == NULL ||
             (is_stalled(bus, i) && in_flight + bus->large.size > chunk_window_of(bus, stream))) {
-            bus->dropped++;
+            drop(bus, i, bus->large.kind, buf_bytes(&bus->large.channel));
             continue;
         }
         send_kept(bus, i);
@@ -409,7 +469,9 @@ static uint64_t publish_large(struct pubsub_bus *bus, const struct publication *
 
     if (bus->large.size > 0 && bus->queued_size + size > QUEUED_SIZE_MAX) {
         for (uint16_t i = 0; i < bus->members->count; i++) {
-            bus->dropped += is_recipient(bus, i);
+            if (is_recipient(bus, i)) {
+                drop(bus, i, publication->kind, publication->channel);
+            }
         }
         return 0;
     }
@@ -440,12 +502,15 @@ static uint64_t publish_large(struct pubsub_bus *bus, const struct publication *
 }
 
 /* Stop sending the large message on a stream. Return whether part of it was still unsent. */
-static bool abandon_large(struct pubsub_bus *bus, struct pubsub_stream *stream)
+static bool abandon_large(struct pubsub_bus *bus, uint16_t member)
 {
+    struct pubsub_stream *stream = &bus->streams[member];
     bool was_sending = bus->large.size > 0 && stream->large_number == bus->large.number &&
                        stream->large_sent < bus->large.size;
 
-    bus->dropped += was_sending;
+    if (was_sending) {
+        drop(bus, member, bus->large.kind, buf_bytes(&bus->large.channel));
+    }
     stream->large_number = 0;
     return was_sending;
 }
@@ -479,7 +544,7 @@ static void publish_small(struct pubsub_bus *bus, const struct publication *publ
         if (is_connected && fits_window(bus, i, window_size_of(&publish), OVERDRAFT_SIZE)) {
             send_small(bus, i, &publish);
         } else {
-            bus->dropped++;
+            drop(bus, i, publish.kind, publish.channel);
         }
     }
 }
@@ -573,7 +638,7 @@ void pubsub_bus_on_closed(struct pubsub_bus *bus, uint16_t member)
     struct pubsub_stream *stream = &bus->streams[member];
 
     ASSERT(connection_of(bus, member) == NULL);
-    (void)abandon_large(bus, stream);
+    (void)abandon_large(bus, member);
     stream_release(stream);
     stream_init(stream);
     resume(bus);
@@ -660,6 +725,9 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
         if (stream->unwanted.kept_cost > 0 && !link_is_up(bus->links, i)) {
             send_kept(bus, i);
         }
+        if (connection != NULL && !connection->blocked) {
+            send_notice_for_all(bus, i);
+        }
         if (connection == NULL || stream->full_since_ns == 0) {
             continue;
         }
@@ -678,7 +746,7 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
                          member_table_name(bus->members, i));
             stream->full_since_ns = 0;
             stream->stalled = any_change = true;
-            if (abandon_large(bus, stream)) {
+            if (abandon_large(bus, i)) {
                 link_send_publication(bus->links, connection,
                                       (struct control){.type = WIRE_PUBLISH_CHUNK},
                                       UINT64_MAX /* published_ns */);
@@ -718,6 +786,16 @@ void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection
     if (admit(bus, &publication)) {
         on_due(bus, 0, &publication);
     }
+}
+
+void pubsub_bus_on_lost(struct pubsub_bus *bus, struct connection *connection,
+                        const struct control *control)
+{
+    const struct control_publish_lost *lost = &control->publish_lost;
+
+    (void)connection;
+    on_due(bus, 0,
+           &(struct publication){.kind = lost->kind, .channel = lost->channel, .is_lost = true});
 }
 
 /* `last` is the chunk that has completed `large`. */

@@ -11,6 +11,10 @@
  * committed cannot wait, so large ones are queued up to a limit, and dropped beyond it. Any message
  * with a `share` counts as large.
  *
+ * A member that has a connection is told the channel of each message that is dropped for it, and
+ * disconnects the subscribers of that channel. If even these notices are too many, it disconnects
+ * all its subscribers.
+ *
  * A member without a known subscriber is not sent a message (model/message_routing_model.py). Its
  * subscription may be on the way, however, and SUBSCRIBE does not wait long. The message is
  * therefore kept, until a PONG of the member grants a lease (barrier.h) that ends after the message
@@ -49,6 +53,14 @@ struct pubsub_unwanted {
     uint64_t recent_sent_count; /* How many of them were sent after all. */
 };
 
+/* What one member is told of the messages that were dropped for it. */
+struct pubsub_losses {
+    uint64_t last_hash, last_ns; /* The channel of the last notice, and its time. */
+    uint64_t size, begun_ns; /* Of the notices since that time, which no PONG has followed yet. */
+    uint64_t untold_ns;      /* When a message without a known subscriber last got no notice. */
+    bool concerns_all;       /* A notice for all channels is due. */
+};
+
 /* Flow control on the current connection to one member. Counters are in bytes. */
 struct pubsub_stream {
     uint64_t sent, acked;               /* Outgoing small messages. */
@@ -63,6 +75,7 @@ struct pubsub_stream {
     bool is_slow;           /* The windows are wide, until the member has caught up. */
     bool stalled;           /* The wait timed out, so publishers no longer wait for the member. */
     struct pubsub_unwanted unwanted;
+    struct pubsub_losses losses;
 };
 
 /* A large message. Its chunks are `channel` followed by `message`. */
@@ -130,6 +143,9 @@ void pubsub_bus_on_subscribers(struct pubsub_bus *bus, struct connection *connec
 /* Handle WIRE_PUBLISH. */
 void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
                            const struct control *control);
+/* Handle WIRE_PUBLISH_LOST. */
+void pubsub_bus_on_lost(struct pubsub_bus *bus, struct connection *connection,
+                        const struct control *control);
 /* Handle WIRE_PUBLISH_CHUNK. A chunk that does not continue its message closes the connection. */
 void pubsub_bus_on_chunk(struct pubsub_bus *bus, struct connection *connection,
                          const struct control *control);

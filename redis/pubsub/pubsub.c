@@ -303,9 +303,20 @@ static struct bytes encoded_for(struct encoded_message *encoded, const struct se
     return encoded->copies[is_resp3];
 }
 
+static void evict_subscribers(const struct topic *topic)
+{
+    LIST_FOR (item, &topic->subscriptions) {
+        output_evict_subscriber(CONTAINER_OF(item, struct subscription, topic_link)->session);
+    }
+}
+
 static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
                            const struct publication *publication)
 {
+    if (publication->is_lost) {
+        evict_subscribers(topic);
+        return 0;
+    }
     size_t size = publication->message.size;
     bool is_pattern = topic->kind == CHANNEL_PATTERN;
     struct encoded_message encoded = {.clients = clients};
@@ -488,6 +499,15 @@ static uint32_t deliver(struct clients *clients, struct pubsub *pubsub,
 
 uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication)
 {
+    if (publication->kind == CHANNEL_PATTERN) {
+        ASSERT(publication->is_lost);
+        for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+            LIST_FOR (item, &clients->pubsub->kinds[i]) {
+                evict_subscribers(CONTAINER_OF(item, struct topic, link));
+            }
+        }
+        return 0;
+    }
     /* An older node accepts such a message from its clients. */
     if (publication->kind == CHANNEL_NAME &&
         channels_is_reserved(clients->options, publication->channel)) {

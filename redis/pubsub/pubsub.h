@@ -2,7 +2,7 @@
  *
  * A topic is a channel or pattern with at least one subscriber. Topics and subscriptions are found
  * by a seeded hash and are also kept in lists, oldest first, so that no order depends on a hash
- * table. Delivery is at most once: a message is not stored, and is dropped where it does not fit.
+ * table. A message is not stored. A subscriber for which it does not fit is disconnected.
  * Pure. */
 #pragma once
 
@@ -95,7 +95,8 @@ const struct topic *pubsub_first(const struct session *session, enum channel_kin
 /* Send a message to the local subscribers of its channel, then to those of matching patterns, and
  * return the number of deliveries. No reply may be half written. The matching work is bounded for
  * each user: subscribers whose pattern exceeds the bound are disconnected. A keyspace notification
- * reaches only the users who may read its key, and a reserved channel reaches nobody. */
+ * reaches only the users who may read its key, and a reserved channel reaches nobody. The
+ * subscribers of a message that `is_lost` are disconnected instead. */
 uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication);
 /* Deliver a message of Sentinel to the subscribers of this node, including those of
  * sentinel-listen, which receive nothing else. On the other listeners, patterns that begin with *

@@ -110,6 +110,7 @@
     X(message_not_held, 19, "a message waits for those that it follows")                           \
     X(late_message_passed_over, 19, "a message is awaited while its transaction is in flight")     \
     X(publish_not_awaited, 19, "PUBLISH replies after the other nodes have delivered the message") \
+    X(lost_message_untold, 19, "a subscriber that misses a message is disconnected")               \
     X(users_never_expire, 0, "a node in a minority stops relying on its users")                    \
     X(users_answer_renews, 0, "only the answer to a recent PING confirms the users")               \
     X(users_base_outdated, 0, "a change of users begins with the newest catalog of a majority")    \

@@ -226,6 +226,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_old_ack_counts] = true,
     [MUTANT_full_queue_takes_writes] = true,
     [MUTANT_tracking_stays_idle] = true,
+    [MUTANT_lost_message_untold] = true,
     [MUTANT_users_never_expire] = true,
     [MUTANT_users_answer_renews] = true,
     [MUTANT_users_base_outdated] = true,

@@ -44,6 +44,7 @@ KILLED_BY = {
     "receipt_follows_nothing": "a_message_from_a_receipt_keeps_its_place",
     "message_not_held": "the_last_event_agrees_with_the_key",
     "late_message_passed_over": "a_late_message_keeps_its_place",
+    "lost_message_untold": "a_subscriber_that_misses_a_message_is_disconnected",
     "users_never_expire": "a_minority_stops_after_ten_seconds",
     "users_answer_renews": "a_resumed_node_asks_its_peers_first",
     "users_base_outdated": "a_change_builds_on_one_that_its_node_has_missed",
