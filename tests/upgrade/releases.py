@@ -1,5 +1,5 @@
 """Checks that the recordings of each release are unchanged, and that the peer protocol still has the numbers of
-this major version.
+version 2.0 and later.
 
     python3 -m tests.upgrade.releases [--record RINGFORT TEST_RELEASED_FORMATS]
 
@@ -21,6 +21,8 @@ from tests.support.cases import main
 HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = HERE / "releases"
 ADVICE = "see docs/internals/format-changes.md"
+# Fields that have kept their number and their meaning under another name.
+RECORDED_AS = {"field op 18 compares NUMBER bool": "field op 18 no_digest NUMBER bool"}
 # A value for each kind of option that has no default, or whose values the reference does not list.
 EXAMPLES = {
     "text": "/etc/ringfort/file",
@@ -105,8 +107,8 @@ def verify():
         frozen(),
         f"the digests of the recordings, which must never change ({ADVICE})",
     )
-    current = set(protocol_lines())
-    for name in (name for name in frozen() if name.startswith(f"{major}.")):
+    current = {RECORDED_AS.get(line, line) for line in protocol_lines()}
+    for name in (name for name in frozen() if not name.startswith("1.")):
         lost = [
             line for line in (HERE / "golden" / name / "protocol.txt").read_text().splitlines() if line not in current
         ]

@@ -1,6 +1,6 @@
 /* tests/unit/node/io/test_released_formats.c - this build keeps the formats of every release.
  *
- * Of an earlier major version it keeps only the stored formats, and refuses the traffic.
+ * Of version 1.0 it keeps only the stored formats, and refuses the traffic.
  * Each release has a directory in tests/upgrade/golden. With RECORD_RELEASE=DIRECTORY, the program
  * instead records this build, for tests/upgrade/releases.py. It overwrites no file. */
 #include "base/hash.h"
@@ -80,14 +80,14 @@ static struct bytes from_hex(const char *hex)
 
 typedef bool line_check(const char *name, struct bytes bytes);
 
-static bool is_of_this_major_version(const char *path)
+/* Version 2.0 has replaced the peer protocol, and later releases have only extended it. */
+static bool has_this_protocol(const char *path)
 {
-    return strncmp(path + strlen(GOLDEN), RINGFORT_VERSION, strcspn(RINGFORT_VERSION, ".") + 1) ==
-           0;
+    return strncmp(path + strlen(GOLDEN), "1.", 2) != 0;
 }
 
-/* Require that every line of the file `name` of every release passes a check: `own` for this major
- * version, and `earlier` for the others. */
+/* Require that every line of the file `name` of every release passes a check: `own` for those with
+ * this peer protocol, and `earlier` for the others. */
 static void check_recordings(const char *name, line_check *own, line_check *earlier)
 {
     glob_t found = recordings(name);
@@ -95,7 +95,7 @@ static void check_recordings(const char *name, line_check *own, line_check *earl
     size_t capacity = 0;
 
     for (size_t i = 0; i < found.gl_pathc; i++) {
-        line_check *holds = is_of_this_major_version(found.gl_pathv[i]) ? own : earlier;
+        line_check *holds = has_this_protocol(found.gl_pathv[i]) ? own : earlier;
         FILE *file = fopen(found.gl_pathv[i], "r");
         ck_assert_ptr_nonnull(file);
         for (int number = 1; getline(&line, &capacity, file) > 0; number++) {
