@@ -29,6 +29,7 @@ enum outcome {
     OUTCOME_SCRIPT_LOST,  /* The node that ran a long script is lost, and may have failed by it. */
     OUTCOME_SLOW_QUORUM,  /* Enough replicas are reachable, but they did not respond in time. */
     OUTCOME_CLIENT_LEFT,  /* The cut-off of the client has passed (cutoff.h). Never on the wire. */
+    OUTCOME_POSTPONED,    /* See txn_request.output_max. Never on the wire. */
     OUTCOME_END,          /* One past the last outcome. */
 };
 

@@ -39,8 +39,13 @@ struct txn_request {
      * which they were started, and share their rounds. Any other requests that are in flight
      * together may be applied in any order. */
     uint64_t stream;
+    /* If not 0: once the requests that share a commit with this one have so many bytes of output,
+     * or lack memory, all further requests of the stream end with OUTCOME_POSTPONED. They have had
+     * no effect, and get their results before the earlier requests do. */
+    uint64_t output_max;
     struct cutoff *cutoff; /* That of the client, or NULL. It is borrowed until the result. */
     uint32_t timeout_ms;   /* The time that one attempt waits for replicas. */
+    uint32_t waited_ms;    /* Time already spent, which shortens the wait for suspect replicas. */
     bool read_only;        /* The program never writes. */
     bool local;            /* Run on this node. */
     /* The program runs code from a client. If that runs long and its node is lost, no other node

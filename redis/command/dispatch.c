@@ -344,7 +344,6 @@ static struct call *call_of(const struct invocation *in)
     struct call *call = call_new(in->session, in->command);
 
     call->path = in->path;
-    call->is_streamed = in->is_streamed;
     if (command_adds_data(in->command)) {
         maxmemory_on_start(call);
     }
@@ -355,8 +354,7 @@ static struct call *call_of(const struct invocation *in)
 static enum session_block defer(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     uint64_t position = key_position(in->key);
-    enum coalesce_kind kind = in->is_streamed ? COALESCE_TXN
-                              : in->has_options || in->path == PATH_TRANSACTION
+    enum coalesce_kind kind = in->has_options || in->path == PATH_TRANSACTION
                                   ? COALESCE_NONE
                                   : command_coalesce_kind(in->command, argc);
 

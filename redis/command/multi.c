@@ -506,8 +506,7 @@ static void stream(struct invocation *in, const struct consistency_options *cons
 
     in->call = call_new(session, in->command);
     in->call->path = PATH_TRANSACTION;
-    in->call->is_streamed = true;
-    key_order_enter(in->call, ORDER_ANY_KEYS);
+    key_order_enter(in->call, ORDER_STREAM);
     dispatch_announce(in);
     struct transact *transact = build(in, consistency, adds_data);
     buf_put_bytes(&in->call->args, buf_bytes(&session->multi->commands));
@@ -564,7 +563,7 @@ enum session_block multi_begin_exec(struct invocation *in)
     multi->is_atomic |= is_streamed && survey.data_count == 0 && key_order_delays_message(session);
     session->input.request_size = multi->commands.size + multi->requests.size; /* For admission. */
     survey.waiter.exclusive = !is_streamed || !multi->is_atomic;
-    survey.waiter.order = ORDER_ANY_KEYS;
+    survey.waiter.order = ORDER_STREAM;
     enum session_block block = multi->is_atomic || survey.waiter.must_hold
                                    ? dispatch_wait_reason(&survey.waiter)
                                : session->calls.count > 0 ? BLOCK_IDLE

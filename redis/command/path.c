@@ -1,8 +1,10 @@
 #include "redis/command/path.h"
 
+#include "base/mutant.h"
 #include "quorum/record/message.h"
 #include "redis/acl/acl.h"
 #include "redis/command/blocked.h"
+#include "redis/command/data/bulk_write.h"
 #include "redis/command/paged_reads.h"
 #include "redis/command/string.h"
 #include "redis/pubsub/keyspace_events.h"
@@ -10,24 +12,6 @@
 #include "redis/session/inflight.h"
 #include "redis/session/invocation.h"
 #include "redis/session/output.h"
-
-static bool is_large(const struct invocation *in)
-{
-    return in->session->input.request_size >= in->clients->options->large_value_bytes;
-}
-
-/* The order of a stream is the order of submission, and a session that has used weaker consistency
- * may have to read first. A large request runs alone, so that a pipeline holds few of them. */
-bool path_may_stream(const struct invocation *in)
-{
-    const struct session *session = in->session;
-    bool is_exclusive = in->command->path == PATH_BLOCKING
-                            ? in->path == PATH_BLOCKING
-                            : in->command->traits.admission.exclusive;
-
-    return !in->has_options && !is_exclusive && session->guarantees == NULL &&
-           consistency_is_default(session) && !is_large(in);
-}
 
 /* Return false if an option is invalid. The request then fails when it starts. */
 static bool resolve(const struct invocation *in, struct consistency_options *options)
@@ -44,18 +28,48 @@ static bool asks_for_quorum_mode(const struct invocation *in)
     return resolve(in, &options) && options.one_round;
 }
 
+static bool has_default_options(const struct invocation *in)
+{
+    return !in->has_options && consistency_is_default(in->session);
+}
+
+/* Return true if a request can share a commit with others, and still gets what it asks for. */
+static bool has_stream_options(const struct invocation *in)
+{
+    struct consistency_options options;
+
+    return has_default_options(in) ||
+           (in->consistency.token.size == 0 && in->consistency.trace.reply == TRACE_REPLY_NONE &&
+            resolve(in, &options) && !options.one_round &&
+            options.timeout_ms == in->clients->options->request_timeout_ms);
+}
+
+/* The order of a stream is the order of submission, and a session with guarantees may have to read
+ * first. A large request runs alone, so that a pipeline holds few of them. */
+bool path_may_stream(const struct invocation *in)
+{
+    bool is_exclusive = in->command->path == PATH_BLOCKING
+                            ? in->path == PATH_BLOCKING
+                            : in->command->traits.admission.exclusive;
+
+    return !is_exclusive && in->session->guarantees == NULL && has_stream_options(in) &&
+           in->session->input.request_size < in->clients->options->large_value_bytes;
+}
+
 static bool has_transactions(const struct invocation *in)
 {
     return options_has_transactions(in->clients->options, in->session->database);
 }
 
-/* Return true if the session's database has transactions, and no R or W that they would ignore. */
+/* Return true if the session's database has transactions, and the request has no R or W that they
+ * would ignore. */
 static bool has_transaction_quorums(const struct invocation *in)
 {
     const struct options *node = in->clients->options;
-    const struct options_database *database = &node->databases[in->session->database];
+    struct consistency_options options;
 
-    return has_transactions(in) && database->r <= node->r && database->w <= node->w;
+    return has_transactions(in) && resolve(in, &options) && options.r <= node->r &&
+           options.w <= node->w;
 }
 
 /* Return the path of a request that is alone in its session. A transaction in a database that has
@@ -79,9 +93,8 @@ static enum command_path lone_path(const struct invocation *in)
         break;
     case PATH_WRITE:
         if (command->is_plain == NULL || command->is_plain(in)) {
-            is_transaction |= keyspace_events_need_order(in->clients) &&
-                              has_transaction_quorums(in) && !in->has_options &&
-                              consistency_is_default(in->session);
+            is_transaction |= keyspace_events_need_order(in->clients) && has_default_options(in) &&
+                              has_transaction_quorums(in);
             break;
         }
         __attribute__((fallthrough));
@@ -97,16 +110,24 @@ static enum command_path lone_path(const struct invocation *in)
     return is_transaction ? PATH_TRANSACTION : command->path;
 }
 
-/* Return true if a plain request would have to wait for the session's stream, and may join it. */
+/* Return true if a plain request is not alone in its pipeline, and may run as a transaction. */
 static bool joins_stream(const struct invocation *in)
 {
-    const uint32_t *counts = in->session->keys.counts;
-    bool would_wait = counts[ORDER_ANY_KEYS] > 0 ||
-                      (in->command->traits.access.writes && counts[ORDER_ONE_KEY] > 0) ||
-                      (in->keyed && key_order_is_streamed(in->session, key_position(in->key)));
+    bool is_plain =
+        in->path == PATH_READ || in->path == PATH_COLLECTION_READ || in->path == PATH_WRITE;
+    bool is_alone = !in->session->input.has_more && key_order_current(in->session) == ORDER_NONE;
 
-    return would_wait && in->path != PATH_HANDLER && !in->command->traits.transaction.never_joins &&
-           in->keyed && !in->exclusive && path_may_stream(in) && has_transaction_quorums(in);
+    return is_plain && !is_alone && !MUTANT(pipeline_runs_plain) &&
+           !in->command->traits.transaction.never_joins && in->keyed && !in->exclusive &&
+           path_may_stream(in) && has_transaction_quorums(in);
+}
+
+/* Return true if a request has asked for too little consistency to be ordered with other keys. The
+ * batches of a bulk load are plain writes of unrelated keys. */
+static bool is_weak(const struct invocation *in)
+{
+    return !has_transactions(in) || in->command->run == run_rf_bulkwrite ||
+           (!has_default_options(in) && asks_for_quorum_mode(in));
 }
 
 /* Return true if the quorum read of a collection's head would probably be in vain. A request with
@@ -115,7 +136,7 @@ static bool expects_pages(const struct invocation *in)
 {
     const struct session *session = in->session;
 
-    return in->keyed && path_may_stream(in) &&
+    return in->keyed && has_default_options(in) && path_may_stream(in) &&
            paged_reads_guess(in->clients->paged_reads,
                              &(struct paged_read){.user = session->user->name,
                                                   .command = in->command,
@@ -141,7 +162,7 @@ static bool prefers_commit(const struct invocation *in)
 {
     struct clients *clients = in->clients;
 
-    if (in->command->run != run_set || *clients->io.spare_us == 0 || path_is_behind_key(in) ||
+    if (in->command->run != run_set || *clients->io.spare_us == 0 ||
         message_size_is_large(in->session->input.request_size,
                               clients->options->large_value_bytes) ||
         !has_transaction_options(in)) {
@@ -152,13 +173,12 @@ static bool prefers_commit(const struct invocation *in)
            keyspace_prefers_commit(keyspace, clients->now, in->key, inflight_count(clients));
 }
 
-/* For example, a client sends n1 these commands in one pipeline, and none has ended yet:
+/* For example, a client sends n1 these commands in one pipeline:
  *
- *     INCR a     A transaction, which starts in the session's stream.
- *     GET b      A plain read. The stream uses only the key a, so the read starts at once.
- *     GET a      It must see the INCR. Instead of waiting, it joins the stream as a transaction.
- *
- * Without the INCR, both GETs would be plain reads. */
+ *     SET a 1      More input follows, so it begins a stream as a transaction.
+ *     GET b        It joins the stream, and shares the commit of the SET.
+ *     RF.GET c     It cannot be a transaction, so it waits until both have ended.
+ *     GET d        It waits for the RF.GET. It is then alone, and so is a plain read. */
 void path_choose(struct invocation *in)
 {
     in->path = lone_path(in);
@@ -166,34 +186,23 @@ void path_choose(struct invocation *in)
         in->order = ORDER_NONE;
         return;
     }
-    in->order = in->command->traits.access.writes ? ORDER_PLAIN_WRITE : ORDER_PLAIN_READ;
-    if (in->path == PATH_TRANSACTION || in->path == PATH_BLOCKING) {
-        if (path_may_stream(in)) {
-            in->order = in->keyed && !in->exclusive && !key_order_has_awaited_read(in->session)
-                            ? ORDER_ONE_KEY
-                            : ORDER_ANY_KEYS;
-            in->exclusive = false;
-            in->is_streamed = true;
-        } else if (is_large(in)) {
-            in->exclusive = true; /* It takes long, and a later write must not overtake it. */
-        }
-    } else if (joins_stream(in)) {
+    if (joins_stream(in) || (in->path == PATH_COLLECTION_READ && expects_pages(in))) {
         in->path = PATH_TRANSACTION;
-        in->order = ORDER_JOINED;
-        in->is_streamed = true;
-    } else if (in->path == PATH_COLLECTION_READ && !in->has_options && path_is_behind_key(in)) {
-        in->path = PATH_TRANSACTION; /* The scheduler runs the waiting reads as one batch. */
-        in->is_streamed = true;
-    } else if (in->path == PATH_COLLECTION_READ && expects_pages(in)) {
-        in->path = PATH_TRANSACTION;
-    } else if (in->path == PATH_WRITE) {
-        in->tries_commit = prefers_commit(in);
+    }
+    if (in->path == PATH_TRANSACTION && path_may_stream(in)) {
+        in->order = ORDER_STREAM;
+        in->exclusive = false;
+    } else if (is_weak(in) || MUTANT(pipeline_runs_plain)) {
+        in->order = ORDER_BY_KEY;
+    } else {
+        in->order = ORDER_ALONE;
+        in->tries_commit = in->path == PATH_WRITE && prefers_commit(in);
     }
 }
 
 bool path_is_behind_key(const struct invocation *in)
 {
-    return in->keyed && in->order < ORDER_JOINED &&
+    return in->keyed && in->order == ORDER_BY_KEY &&
            key_order_is_held(in->session, key_position(in->key));
 }
 
@@ -203,8 +212,8 @@ bool path_is_behind_calls(const struct invocation *in)
            key_order_delays_message(in->session);
 }
 
-/* Writes outside the stream end in any order, so the keyspace event of one could overtake a
- * deferred PUBLISH. A plain SET or RESTORE has events of only a few classes. */
+/* The keyspace event of a write outside the stream could overtake a deferred PUBLISH.
+ * A plain SET or RESTORE has events of only a few classes. */
 static bool may_overtake_message(const struct invocation *in)
 {
     const struct clients *clients = in->clients;
@@ -229,19 +238,10 @@ static bool may_defer_message(const struct invocation *in)
 
 bool path_must_wait(const struct invocation *in)
 {
-    struct session *session = in->session;
-    const uint32_t *counts = session->keys.counts;
-
-    switch (in->order) {
-    case ORDER_NONE:
+    if (in->order == ORDER_NONE) {
         return path_is_behind_calls(in) && !may_defer_message(in);
-    case ORDER_PLAIN_READ:
-        return counts[ORDER_ANY_KEYS] > 0;
-    case ORDER_PLAIN_WRITE:
-        return counts[ORDER_ANY_KEYS] + counts[ORDER_ONE_KEY] > 0 || may_overtake_message(in);
-    case ORDER_ANY_KEYS:
-        return counts[ORDER_PLAIN_WRITE] + counts[ORDER_PLAIN_READ] > 0;
-    default:
-        return !key_order_may_stream(session, key_position(in->key));
     }
+    return key_order_must_wait(in->session, in->order) ||
+           (in->order != ORDER_STREAM && in->command->traits.access.writes &&
+            may_overtake_message(in));
 }

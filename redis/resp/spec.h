@@ -11,9 +11,7 @@
 /* The error for GLOB_OVER_BUDGET, and for a pattern longer than GLOB_NAME_PATTERN_MAX. */
 #define ERROR_PATTERN_COST "ERR matching this pattern would block the node; use a shorter pattern"
 
-/* COALESCE_TXN is for reads of one collection that have waited for their key. They are not merged
- * here: each becomes a transaction, and the scheduler batches them. */
-enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR, COALESCE_TXN };
+enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR };
 
 /* The traits of a command, by purpose. Each is a member and not a bit of a mask, so their number is
  * not limited, and none can be looked up in the wrong group. */

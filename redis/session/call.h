@@ -20,7 +20,7 @@
     "BUSY other clients hold the memory of maxmemory-clients; nothing was applied"
 
 /* call.c writes a call, with these exceptions. dispatch.c sets what it decides about the request:
- * `command`, `path`, `is_streamed`, `writes` and `consistency`. key_order.c owns `key`, outcome.c
+ * `command`, `path`, `writes` and `consistency`. key_order.c owns `key`, outcome.c
  * `fallbacks`, and slowlog.c `slowlog_args`. Whichever module starts work for the call or waits for
  * it adds to `pending`, `value_bytes` and `timing`, and records `timed_out` and the time of a
  * restart. The running handler writes its own reply, `args` and the last group, and may adapt
@@ -32,7 +32,6 @@ struct call {
     struct account *account;       /* That of the session when the call was created. */
     const struct command *command; /* NULL if the request was rejected. */
     enum command_path path;        /* See redis/command/path.h. */
-    bool is_streamed;              /* The call is a transaction of its session's stream. */
     uint8_t resp, database;        /* Those of the session when the call was created. */
     bool writes;                   /* The command is a write. */
     bool exclusive;                /* No other call of the session runs at the same time. */

@@ -20,9 +20,8 @@ struct invocation {
     uint32_t argc;
     bool must_hold;         /* The request must wait a moment, as while the node starts. */
     bool exclusive;         /* The request needs the session to itself. */
-    enum command_path path; /* This field and the next three are set by path_choose. */
+    enum command_path path; /* This field and the next two are set by path_choose. */
     enum call_order order;
-    bool is_streamed;
     bool tries_commit; /* A SET with PATH_WRITE first tries to commit as a transaction. */
     bool keyed;        /* The request has exactly one key. */
     struct bytes key;  /* That key, encoded with its database, in clients->arena. */

@@ -1,5 +1,6 @@
 #include "redis/session/key_order.h"
 
+#include "base/mutant.h"
 #include "redis/session/call.h"
 #include "redis/session/inflight.h"
 #include "redis/session/session.h"
@@ -13,29 +14,31 @@ void key_order_attach(struct session *session)
     list_init(&session->keys.messages);
 }
 
-/* ---- Held keys ---- */
+/* ---- The calls in flight ---- */
 
-static const struct call *newest_holder(const struct session *session, uint64_t position)
+static const struct call *oldest_unfinished(const struct session *session)
 {
-    const struct call *call = session->keys.buckets[position % KEY_ORDER_BUCKETS];
+    const struct list *head = &session->keys.unfinished;
 
-    while (call != NULL && call->key.position != position) {
-        call = call->key.next;
+    return list_empty(head) ? NULL : CONTAINER_OF(head->next, struct call, key.unfinished_link);
+}
+
+enum call_order key_order_current(const struct session *session)
+{
+    const struct call *oldest = oldest_unfinished(session);
+
+    return oldest != NULL ? oldest->key.order : ORDER_NONE;
+}
+
+bool key_order_must_wait(const struct session *session, enum call_order order)
+{
+    enum call_order current = key_order_current(session);
+
+    if (current == ORDER_NONE || MUTANT(pipeline_ignores_order)) {
+        return false;
     }
-    return call;
-}
-
-bool key_order_is_held(const struct session *session, uint64_t position)
-{
-    return newest_holder(session, position) != NULL;
-}
-
-/* A call enters the stream only after all plain calls on its key, so the newest holder decides. */
-bool key_order_is_streamed(const struct session *session, uint64_t position)
-{
-    const struct call *call = newest_holder(session, position);
-
-    return call != NULL && call->key.order >= ORDER_JOINED;
+    return order != current || order == ORDER_ALONE ||
+           (session->keys.postponed_count > 0 && !MUTANT(postponed_call_overtaken));
 }
 
 void key_order_enter(struct call *call, enum call_order order)
@@ -43,10 +46,43 @@ void key_order_enter(struct call *call, enum call_order order)
     ASSERT(call->key.order == ORDER_NONE);
     call->key.order = order;
     if (order != ORDER_NONE) {
-        call->session->keys.counts[order]++;
         list_init(&call->key.unfinished_link);
         list_push_back(&call->session->keys.unfinished, &call->key.unfinished_link);
     }
+}
+
+void key_order_set_postponed(struct call *call, bool is_postponed)
+{
+    struct session *session = call->session;
+
+    ASSERT(call->key.order == ORDER_STREAM);
+    ASSERT(call->key.postponed != is_postponed);
+    call->key.postponed = is_postponed;
+    if (is_postponed) {
+        session->keys.postponed_count++;
+    } else if (--session->keys.postponed_count == 0 && session->block == BLOCK_ORDER) {
+        session_enqueue(session, SESSIONS_READY);
+    }
+}
+
+struct call *key_order_next_postponed(const struct call *call)
+{
+    struct list *item = call->key.unfinished_link.next;
+    struct call *next = CONTAINER_OF(item, struct call, key.unfinished_link);
+
+    return item != &call->session->keys.unfinished && next->key.postponed ? next : NULL;
+}
+
+/* ---- Held keys ---- */
+
+bool key_order_is_held(const struct session *session, uint64_t position)
+{
+    const struct call *call = session->keys.buckets[position % KEY_ORDER_BUCKETS];
+
+    while (call != NULL && call->key.position != position) {
+        call = call->key.next;
+    }
+    return call != NULL;
 }
 
 void key_order_hold(struct call *call, uint64_t position)
@@ -154,7 +190,7 @@ void key_order_release(struct call *call)
 
     if (key->order != ORDER_NONE) {
         list_remove(&key->unfinished_link);
-        if (--session->keys.counts[key->order] == 0 && session->block == BLOCK_ORDER) {
+        if (list_empty(&session->keys.unfinished) && session->block == BLOCK_ORDER) {
             session_enqueue(session, SESSIONS_READY);
         }
     }
@@ -170,28 +206,9 @@ void key_order_release(struct call *call)
     if (session->keys.deferred_count > 0) {
         wake_successors(session, call);
     }
-    if ((session->block == BLOCK_KEY || session->block == BLOCK_ORDER) &&
-        session->keys.blocked_position == key->position) {
+    if (session->block == BLOCK_KEY && session->keys.blocked_position == key->position) {
         session_enqueue(session, SESSIONS_READY);
     }
-}
-
-bool key_order_may_stream(struct session *session, uint64_t position)
-{
-    session->keys.blocked_position = position;
-    if (session->keys.counts[ORDER_PLAIN_WRITE] > 0) {
-        return false;
-    }
-    if (key_order_is_held(session, position) && !key_order_is_streamed(session, position)) {
-        session->keys.awaited_read_at = 1 + session->input.request_start;
-        return false;
-    }
-    return true;
-}
-
-bool key_order_has_awaited_read(const struct session *session)
-{
-    return session->keys.awaited_read_at == 1 + session->input.request_start;
 }
 
 /* ---- Deferred calls ---- */
@@ -254,12 +271,8 @@ struct call *key_order_first_runnable(const struct session *session)
     if (message == NULL || !list_empty(&keys->runnable)) {
         return first_of(&keys->runnable);
     }
-    if (list_empty(&keys->unfinished)) {
-        return message;
-    }
-    const struct call *oldest =
-        CONTAINER_OF(keys->unfinished.next, struct call, key.unfinished_link);
-    return oldest->request_start > message->request_start ? message : NULL;
+    const struct call *oldest = oldest_unfinished(session);
+    return oldest == NULL || oldest->request_start > message->request_start ? message : NULL;
 }
 
 void key_order_take(struct call *call)

@@ -1,9 +1,12 @@
-/* redis/session/key_order.h - keeps a session's commands on one key in program order.
+/* redis/session/key_order.h - keeps track of what a session's commands wait for in its pipeline.
  *
- * The pipelined commands of a session run concurrently, but a command whose key is in flight is
- * deferred: its call keeps a copy of the arguments, and commands on other keys continue. When a
- * call ends, the oldest deferred call on its key becomes runnable, together with the following
- * calls that can share one operation with it (operation.h). pipeline.c resumes the runnable calls.
+ * The unfinished calls of a session all have the same `enum call_order`. A request with another
+ * one waits in the input until they have ended.
+ *
+ * Calls with ORDER_BY_KEY run concurrently, but one whose key is in flight is deferred: it keeps a
+ * copy of the arguments, and commands on other keys continue. When a call ends, the oldest deferred
+ * call on its key becomes runnable, together with the following calls that can share one operation
+ * with it (operation.h). pipeline.c resumes the runnable calls.
  *
  * A PUBLISH is deferred in the same way, behind all earlier calls on data and all earlier messages.
  *
@@ -20,25 +23,20 @@ struct session;
 
 /* How a call is ordered among the others of its session (redis/command/path.h). */
 enum call_order {
-    ORDER_NONE, /* The call accesses no data. */
-    ORDER_PLAIN_READ,
-    ORDER_PLAIN_WRITE,
-    /* The remaining calls are transactions of the session's stream. */
-    ORDER_JOINED, /* A read or write of one key that would not need a transaction by itself. */
-    ORDER_ONE_KEY,
-    ORDER_ANY_KEYS, /* The call has several keys, or is a script. */
-    ORDERS_COUNT,
+    ORDER_NONE,   /* The call accesses no data. */
+    ORDER_ALONE,  /* No other call on data is in flight. */
+    ORDER_STREAM, /* The call is a transaction, which the scheduler keeps in order. */
+    ORDER_BY_KEY, /* The call has a weak consistency, and waits only for the calls on its key. */
 };
 
 struct session_keys {
-    uint32_t counts[ORDERS_COUNT]; /* The unfinished calls of each order but ORDER_NONE. */
-    struct list runnable;          /* Deferred calls whose key is free, oldest first. */
-    struct list unfinished;        /* The calls that `counts` counts, oldest first. */
-    struct list messages;          /* Deferred calls of PUBLISH, oldest first. */
+    struct list runnable;     /* Deferred calls whose key is free, oldest first. */
+    struct list unfinished;   /* The calls on data, oldest first. */
+    struct list messages;     /* Deferred calls of PUBLISH, oldest first. */
+    uint32_t postponed_count; /* Calls that have left the stream, and must enter it again first. */
     uint32_t deferred_count;
     size_t deferred_bytes;                   /* The copied arguments of all deferred calls. */
-    uint64_t blocked_position;               /* The key that BLOCK_KEY or BLOCK_ORDER waits for. */
-    uint64_t awaited_read_at;                /* 1 + the offset of a request that met a read. */
+    uint64_t blocked_position;               /* The key that BLOCK_KEY waits for. */
     struct call *buckets[KEY_ORDER_BUCKETS]; /* A hash table of the calls that hold a key. */
 };
 
@@ -46,6 +44,7 @@ struct call_key {
     uint64_t position; /* key_position of the call's only key. */
     bool held;         /* The call is in the session's hash table. */
     bool deferred;     /* The call has not run yet; call->args holds its request. */
+    bool postponed;    /* See key_order_set_postponed. */
     bool coalesced;    /* The call shares an operation with the runnable call before it. */
     enum call_order order;
     enum coalesce_kind kind;
@@ -59,15 +58,17 @@ void key_order_attach(struct session *session);
 
 /* Return true if a call of the session holds the key at `position`. */
 bool key_order_is_held(const struct session *session, uint64_t position);
-/* Return true if the key at `position` is held, and all its holders are in the stream. */
-bool key_order_is_streamed(const struct session *session, uint64_t position);
-/* Return true if a transaction on the key at `position` may enter the stream now. Otherwise it must
- * wait with BLOCK_ORDER, for a plain write or for a plain call on its key. */
-bool key_order_may_stream(struct session *session, uint64_t position);
-/* Return true if key_order_may_stream has made the current request wait for a plain read. */
-bool key_order_has_awaited_read(const struct session *session);
-/* Count a new call under its order until key_order_release. A key must be held before this. */
+/* Return the order of the session's unfinished calls on data, or ORDER_NONE if there are none. */
+enum call_order key_order_current(const struct session *session);
+/* Return true if a request with this order, which is not ORDER_NONE, must wait with BLOCK_ORDER. */
+bool key_order_must_wait(const struct session *session, enum call_order order);
+/* Record the order of a new call until key_order_release. A key must be held before this. */
 void key_order_enter(struct call *call, enum call_order order);
+/* Record that the stream has given a call back without running it, or that the call has entered the
+ * stream again. No later request starts while a call of the session is postponed. */
+void key_order_set_postponed(struct call *call, bool is_postponed);
+/* Return the next younger call of the session if that is postponed, and otherwise NULL. */
+struct call *key_order_next_postponed(const struct call *call);
 /* Make later commands on the key at `position` wait for `call`, which must hold no key yet. */
 void key_order_hold(struct call *call, uint64_t position);
 /* Release the order and the key of a finished call. If deferred calls or the blocked request can

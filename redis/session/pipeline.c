@@ -374,7 +374,7 @@ static void resume_group(struct session *session, struct call *call)
     struct clients *clients = session->clients;
 
     key_order_take(call);
-    bool is_group = next_coalesced(session) != NULL && call->key.kind != COALESCE_TXN;
+    bool is_group = next_coalesced(session) != NULL;
     if (is_group) {
         coalesce_open(clients, call->key.kind, 1 + session->keys.deferred_count);
     }
@@ -428,7 +428,7 @@ void pipeline_publish_earlier(const struct call *call)
 {
     struct call *message;
 
-    ASSERT(call->key.order >= ORDER_JOINED);
+    ASSERT(call->key.order == ORDER_STREAM);
     while ((message = key_order_first_message(call->session)) != NULL &&
            message->request_start < call->request_start) {
         key_order_take(message);

@@ -67,6 +67,12 @@
     X(script_change_not_delayed, 0, "a removal of code waits for the leases of the nodes")         \
     X(functions_not_refreshed, 0, "a node keeps its list of functions current without calls")      \
     X(script_fails_its_job, 18, "commands that have failed with a script run again without it")    \
+    /* Pipelines. */                                                                               \
+    X(pipeline_ignores_order, 3, "a command waits for the earlier ones that it cannot join")       \
+    X(pipeline_runs_plain, 3,                                                                      \
+      "the plain commands of a pipeline run as transactions of its stream")                        \
+    X(postponed_call_overtaken, 3, "no request starts before the calls that were postponed")       \
+    X(key_fails_its_pipeline, 18, "only the commands that need an unavailable key fail")           \
     /* Scans. */                                                                                   \
     X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
     X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \

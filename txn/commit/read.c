@@ -59,8 +59,8 @@ static struct read *read_of(struct forward *forward)
     return CONTAINER_OF(forward, struct read, forward);
 }
 
-/* End a read, or begin it again if its quorum may return in time, as when the partition moves or
- * replicas are only suspect. */
+/* End a read, or begin it again if it has a quorum, as when the partition has moved. Whether to
+ * wait for suspect replicas is left to the caller. */
 static void finish(struct forward *forward, const struct message_txn_record *reply)
 {
     struct txn_protocol *protocol = forward->owner;
@@ -79,7 +79,7 @@ static void finish(struct forward *forward, const struct message_txn_record *rep
         .disk_us = reply->disk_us};
 
     if (reply->outcome == OUTCOME_NO_QUORUM && retry_ns < forward->pending.deadline_ns &&
-        vnode_may_have_quorum(protocol->vnodes, forward->plan.partition)) {
+        has_quorum) {
         forward_restart(forward, retry_ns);
         return;
     }

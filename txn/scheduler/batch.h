@@ -28,8 +28,9 @@ struct txn_batch_hooks {
     void (*on_evict)(void *context, struct txn_job *job);
     /* A script of `job`, which stays in its batch, has begun to run long. */
     void (*on_long)(void *context, struct txn_job *job);
-    /* The batch of `job` keeps conflicting. The job stays in it, but may give up some programs. */
-    void (*on_stuck)(void *context, struct txn_job *job);
+    /* One program of `job` may be why its attempts fail. Return true if the job, which stays in its
+     * batch, has given its later programs to another job. */
+    bool (*divide)(void *context, struct txn_job *job);
     /* txn_batches_run_next has work to do. */
     void (*wake)(void *context);
     void *context;

@@ -8,7 +8,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/page.h"
-#include "quorum/vnode/vnodes.h"
 #include "txn/commit/protocol.h"
 #include "txn/scheduler/constants.h"
 #include "txn/scheduler/token.h"
@@ -119,6 +118,7 @@ static void supply(struct txn_executor *executor, uint32_t index,
         if (outcome != OUTCOME_NO_QUORUM || !executor->running) {
             executor->load_failure = outcome;
         }
+        executor->lacks_key |= outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_BLOCKED;
         executor->blocking_partition = result->blocking_partition;
         txn_view_supply_failure(executor->view, index, outcome);
     }
@@ -163,10 +163,16 @@ static void on_lookup(void *context, uint64_t index, const struct txn_read_resul
     }
 }
 
+static bool has_quorum(const struct txn_executor *executor, struct bytes key)
+{
+    return executor->hooks.has_quorum(executor->hooks.context,
+                                      partition_of_key(executor->env, key));
+}
+
 /* A lookup does not wait for suspect replicas, because the transaction does not need them. */
 static void look_up(struct txn_executor *executor, uint32_t index, struct bytes key)
 {
-    if (vnode_has_quorum(executor->protocol->vnodes, partition_of_key(executor->env, key))) {
+    if (has_quorum(executor, key)) {
         txn_read_latest(
             executor->protocol, key, deadline_ns(executor, 0),
             (struct txn_read_waiter){on_lookup, executor, index, first_job_id(executor)});
@@ -188,6 +194,10 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     ASSERT(may_start_load(executor));
     executor->loads_budget--;
     begin_load(executor);
+    if (!entry->is_lookup && !has_quorum(executor, entry->key)) {
+        on_read(executor, index, &(struct txn_read_result){.outcome = OUTCOME_NO_QUORUM});
+        return;
+    }
     if (entry->loaded) {
         txn_read_range(executor->protocol, entry->key, entry->details->range, wants_latest,
                        deadline_ns(executor, 0),
@@ -438,6 +448,21 @@ static uint16_t failed_partition(const struct txn_executor *executor)
     return 0;
 }
 
+/* A program can write a key without having read it. If the key is known to be unavailable, that
+ * program fails by itself, because it would fail the whole commit. */
+static void check_written_keys(const struct txn_executor *executor)
+{
+    uint32_t count;
+    const uint32_t *used = txn_view_used(executor->view, &count);
+
+    for (uint32_t i = 0; i < count; i++) {
+        enum outcome failure = txn_view_entry(executor->view, used[i])->failure;
+        if (failure == OUTCOME_NO_QUORUM || failure == OUTCOME_BLOCKED) {
+            txn_view_fail(executor->view, failure);
+        }
+    }
+}
+
 /* Cut the job's output to `size` bytes, and free the memory of a large remainder. */
 static void drop_output(struct txn_job *job, size_t size)
 {
@@ -459,6 +484,9 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
     ASSERT(job->output.size >= program->output_start);
     program->output_size = job->output.size - program->output_start;
     (void)txn_view_hold(executor->view, 0); /* The outcome shows whether the output fits. */
+    if (executor->lacks_key) {
+        check_written_keys(executor);
+    }
     program->outcome = txn_view_outcome(executor->view);
     if (execution == TXN_EXECUTION_ABORT) {
         txn_view_rollback(executor->view, executor->program_start, true /* keep_reads */);
@@ -566,6 +594,37 @@ static void note_load_sizes(struct txn_executor *executor)
     }
 }
 
+/* Return true if the failure of the program that has just ended may pass soon. The whole job must
+ * then wait, because its later programs must not overtake this one. */
+static bool holds_up_job(const struct txn_executor *executor, const struct txn_job *job)
+{
+    enum outcome outcome = job->programs[executor->program].outcome;
+
+    return outcome == OUTCOME_SLOW_QUORUM ||
+           (outcome == OUTCOME_NO_QUORUM && !job->skips_missing) ||
+           (outcome == OUTCOME_NO_MEMORY && executor->program == 0 && job->output_max != 0);
+}
+
+/* Go on after a program that has ended. The rest of its job is postponed if the output has reached
+ * its limit. So is a program for which the earlier ones may have left too little memory. */
+static void next_program(struct txn_executor *executor, struct txn_job *job)
+{
+    enum outcome outcome = job->programs[executor->program].outcome;
+    bool lacks_memory =
+        executor->program > 0 && (outcome == OUTCOME_NO_MEMORY || outcome == OUTCOME_MEMORY_LIMIT);
+
+    if (job->output_max != 0 && (lacks_memory || job->output.size >= job->output_max)) {
+        for (uint32_t i = executor->program + !lacks_memory; i < job->programs_count; i++) {
+            job->programs[i].outcome = OUTCOME_POSTPONED;
+            job->programs[i].wrote = false;
+        }
+    } else if (++executor->program < job->programs_count) {
+        return;
+    }
+    next_job(executor);
+    executor->claimed = txn_view_memory(executor->view);
+}
+
 /* Run the current program once. Return false if it has to wait for records or for its next turn.
  *
  * For example, a batch on n1 has two jobs: INCR a, and then a script that reads a and b. Both run
@@ -634,13 +693,12 @@ static bool execute(struct txn_executor *executor)
     }
     end_program(executor);
     record_result(executor, job, execution);
-    if (program->outcome == OUTCOME_SLOW_QUORUM) {
+    if (holds_up_job(executor, job)) {
         fail_job(executor, program->outcome, program->partition);
     } else if (!may_stay(executor, job)) {
         evict_job(executor);
-    } else if (++executor->program == job->programs_count) {
-        next_job(executor);
-        executor->claimed = txn_view_memory(executor->view);
+    } else {
+        next_program(executor, job);
     }
     return true;
 }

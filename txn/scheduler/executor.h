@@ -39,6 +39,8 @@ struct txn_executor_hooks {
     void (*on_program_end)(void *context);
     /* Return the answer of txn_view_has_space for the keys of a partition. */
     bool (*has_space)(void *context, uint16_t partition, enum disk_space fullest);
+    /* Return the answer of vnode_has_quorum. */
+    bool (*has_quorum)(void *context, uint16_t partition);
     void *context;
 };
 
@@ -97,6 +99,7 @@ struct txn_executor {
     uint64_t loads_ns;         /* How long the attempt has waited for records that have arrived. */
     uint64_t loading_since_ns; /* The start of the wait that this sum does not include yet. */
     enum outcome load_failure; /* Of the last failed read; else OUTCOME_DONE. */
+    bool lacks_key;            /* A key that was to be loaded has no quorum, or is blocked. */
     bool has_dropped_loads;    /* For a late job. The jobs after it must run in another attempt. */
 
     /* The position of the execution. */

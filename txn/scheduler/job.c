@@ -146,6 +146,7 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
         job->route = TXN_ROUTE_HERE;
     }
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
+    job->output_max = request->output_max;
     add_program(job, request->program, request->token, waiter);
     job->programs[job->programs_count - 1].cutoff = request->cutoff;
     job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
@@ -170,6 +171,7 @@ static void copy_program(struct txn_job *rest, const struct txn_job *job,
     const struct txn_request request = {.program = program->code,
                                         .splices = &program->splices,
                                         .token = program->token,
+                                        .output_max = job->output_max,
                                         .cutoff = program->cutoff,
                                         .timeout_ms = job->timeout_ms,
                                         .read_only = job->read_only,
@@ -596,7 +598,7 @@ void txn_job_take_receipt(struct txn_job *job, struct bytes receipt)
         }
         result.publication.follows = &previous;
         result.publication.follows_count = result.publication.id != 0 && previous != 0;
-        in.failed |= result.outcome >= OUTCOME_END;
+        in.failed |= result.outcome >= OUTCOME_POSTPONED;
         take_result(job, i, &result);
     }
     if (in.failed || reader_left(&in) > 0) {

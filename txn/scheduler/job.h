@@ -89,6 +89,7 @@ struct txn_job {
     struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
     uint64_t
         load_size; /* Its share in bytes of the last view that declared keys overfilled, or 0. */
+    uint64_t output_max; /* txn_request.output_max. Known only at the origin. */
     uint32_t timeout_ms;
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
     /* No program runs after the deadline, which can be extended up to the cut-off. No commit is
@@ -100,8 +101,9 @@ struct txn_job {
     struct pending_request pending;
     uint64_t suspects_until_ns; /* The job may be suspended until this time. */
     bool read_only, has_script;
-    bool tries_once; /* txn_request.tries_once. See txn_job_tries_once. */
-    bool runs_long;  /* A script has run for LONG_SCRIPT_MS, here or at a peer. */
+    bool tries_once;    /* txn_request.tries_once. See txn_job_tries_once. */
+    bool skips_missing; /* A program that lacks a quorum fails, and the later ones run. */
+    bool runs_long;     /* A script has run for LONG_SCRIPT_MS, here or at a peer. */
     enum txn_job_route route;
     struct bytes id;              /* As key_of_job makes it. Empty if the job has none. */
     struct attempt_job times;     /* With `id`. */

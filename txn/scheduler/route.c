@@ -83,6 +83,19 @@ struct forward_plan txn_route_plan(const struct env *env, const struct txn_job *
     };
 }
 
+/* No replica is better placed for a pipeline on several partitions. If its peer were lost, all its
+ * commands would also be in doubt together. */
+static bool is_scattered_pipeline(const struct env *env, const struct txn_job *job,
+                                  uint16_t partition)
+{
+    for (uint32_t i = 1; job->programs_count > 1 && i < job->keys_count; i++) {
+        if (partition_of_key(env, job->keys[i].key) != partition) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static uint16_t best_coordinator(const struct txn_routes *routes, const struct txn_job *job)
 {
     const struct env *env = routes->env;
@@ -101,6 +114,9 @@ static uint16_t best_coordinator(const struct txn_routes *routes, const struct t
     const struct forward_plan plan = txn_route_plan(env, job);
     if (replica_index(env, plan.partition, self) >= 0 && !env->members[self].is_withdrawn &&
         (job->read_only || env->members[self].disk_space == DISK_SPACE_OK)) {
+        return self;
+    }
+    if (!env->members[self].is_withdrawn && is_scattered_pipeline(env, job, plan.partition)) {
         return self;
     }
     target = forward_choose(routes->vnodes, &plan);

@@ -91,6 +91,8 @@ static void deliver(struct env *env, const struct callback *waiter, const struct
     case OUTCOME_UNCERTAIN:
         stats->txn_uncertain++;
         break;
+    case OUTCOME_POSTPONED:
+        break;
     case OUTCOME_KEYS_LIMIT:
     case OUTCOME_SIZE_LIMIT:
     case OUTCOME_TIME_LIMIT:
@@ -172,19 +174,19 @@ static void spare_plain_programs(struct txn_scheduler *scheduler, struct txn_job
     }
 }
 
-/* One key can make every attempt fail, as when the clocks disagree on its expiry. The commands
- * before it in a pipeline must not time out with it. */
-static void on_stuck(void *context, struct txn_job *job)
+/* One key can make every attempt fail, as when it is blocked, or the clocks disagree on its expiry.
+ * The other commands of a pipeline must not fail with it. */
+static bool divide(void *context, struct txn_job *job)
 {
     struct txn_scheduler *scheduler = context;
 
-    ASSERT(job->state == TXN_JOB_QUEUED);
-    if (job->stream == 0 || job->programs_count == 1 || txn_job_is_in_doubt(job)) {
-        return;
+    if (job->stream == 0 || job->programs_count == 1 || txn_job_is_in_doubt(job) ||
+        MUTANT(key_fails_its_pipeline)) {
+        return false;
     }
     struct txn_job *rest = txn_job_halve(job);
     if (rest == NULL) {
-        return;
+        return false;
     }
     uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
 
@@ -192,6 +194,7 @@ static void on_stuck(void *context, struct txn_job *job)
     adopt_rest(scheduler, job, rest, job->deadline_ns);
     txn_job_move(rest, TXN_JOB_HELD, scheduler->env->now.ns);
     tracer_leave(&scheduler->env->tracer, outer);
+    return true;
 }
 
 /* Remove a job from the scheduler, and let the next job of its stream begin. */
@@ -214,6 +217,32 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
     }
 }
 
+static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum outcome outcome);
+
+/* Give back the postponed programs of `job`, and the later jobs of its stream. Their client must
+ * know of them before an earlier result lets it start further requests. */
+static void postpone_rest(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    struct txn_job *later = job->next_in_stream;
+
+    job->next_in_stream = NULL;
+    map_set(&scheduler->streams, job->stream, job);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].outcome == OUTCOME_POSTPONED) {
+            const struct txn_result result = txn_job_result(job, i);
+            job->programs[i].has_moved = true;
+            deliver(scheduler->env, &job->programs[i].waiter, &result);
+        }
+    }
+    while (later != NULL) {
+        struct txn_job *next = later->next_in_stream;
+        later->next_in_stream = NULL;
+        later->stream = 0;
+        fail(scheduler, later, OUTCOME_POSTPONED);
+        later = next;
+    }
+}
+
 static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
                    struct message_txn_result reply)
 {
@@ -233,7 +262,9 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
     }
     txn_job_charge(job, scheduler->env->now.ns);
     reply.waits = job->stopwatch.waits;
-    if (job->has_script && job->stream != 0 && !MUTANT(script_fails_its_job)) {
+    if (job->stream != 0 && job->programs[job->programs_count - 1].outcome == OUTCOME_POSTPONED) {
+        postpone_rest(scheduler, job);
+    } else if (job->has_script && job->stream != 0 && !MUTANT(script_fails_its_job)) {
         uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
         spare_plain_programs(scheduler, job);
         tracer_leave(&scheduler->env->tracer, outer);
@@ -289,10 +320,14 @@ static bool awaits_memory(const struct txn_scheduler *scheduler, const struct tx
     return false;
 }
 
+/* A job waits for a missing quorum for its timeout, and for a slow one until its deadline. */
 static bool may_be_suspended(const struct env *env, const struct txn_job *job)
 {
-    return env->now.ns < MIN(job->suspects_until_ns, job->deadline_ns) &&
-           env->drain_ns == UINT64_MAX && !txn_job_tries_once(job);
+    bool has_time =
+        env->now.ns < job->suspects_until_ns || has_only_outcome(job, OUTCOME_SLOW_QUORUM);
+
+    return has_time && env->now.ns < job->deadline_ns && env->drain_ns == UINT64_MAX &&
+           !txn_job_tries_once(job);
 }
 
 /* Return true if no program found a quorum, and a replica that was missing may return soon. */
@@ -312,8 +347,23 @@ static bool awaits_suspects(const struct env *env, const struct txn_job *job)
     return false;
 }
 
-/* A job waits for a missing quorum for its timeout, and for a slow one until its deadline. The job
- * of a peer returns to its origin in both cases. */
+/* Finish a job that waits no longer. If a missing quorum has held up a pipeline, the job first runs
+ * once more, so that only the programs which need that quorum fail. */
+static void stop_waiting(struct txn_scheduler *scheduler, struct txn_job *job, bool contended)
+{
+    if (job->stream != 0 && job->programs_count > 1 && !job->skips_missing &&
+        has_only_outcome(job, OUTCOME_NO_QUORUM) && job->deadline_ns > scheduler->env->now.ns &&
+        !MUTANT(key_fails_its_pipeline)) {
+        job->skips_missing = true;
+        submit(scheduler, job);
+        return;
+    }
+    finish(scheduler, job,
+           (struct message_txn_result){.contended = contended,
+                                       .coordinator = scheduler->env->options.self});
+}
+
+/* The job of a peer does not wait for a quorum here, but returns to its origin. */
 static void on_batch_finish(void *context, struct txn_job *job, bool contended)
 {
     struct txn_scheduler *scheduler = context;
@@ -322,7 +372,7 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
                    job->origin.member == QUORUM_MEMBER_NONE && !MUTANT(slow_quorum_is_missing);
 
     ASSERT(list_empty(&job->link));
-    if (is_slow) {
+    if (is_slow && txn_job_is_in_doubt(job)) {
         job->suspects_until_ns = env->now.ns + (REPEAT_PAUSE_MS + job->timeout_ms) * NS_PER_MS;
     }
     /* The client of a job in doubt could not act on a failure, so that job is repeated after any.
@@ -340,24 +390,16 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
         job->has_large_claim = true; /* Its end gives the next job its turn. */
         list_insert_before(job->has_awaited_memory ? queue->next : queue, &job->link);
     } else {
-        finish(
-            scheduler, job,
-            (struct message_txn_result){.contended = contended, .coordinator = env->options.self});
+        stop_waiting(scheduler, job, contended);
     }
-}
-
-/* Finish a job with the results that it holds. */
-static void give_up(struct txn_scheduler *scheduler, struct txn_job *job)
-{
-    finish(scheduler, job,
-           (struct message_txn_result){.coordinator = scheduler->env->options.self});
 }
 
 static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum outcome outcome)
 {
     txn_job_fail(job, outcome,
                  job->keys_count > 0 ? partition_of_key(scheduler->env, job->keys[0].key) : 0);
-    give_up(scheduler, job);
+    finish(scheduler, job,
+           (struct message_txn_result){.coordinator = scheduler->env->options.self});
 }
 
 static void decline(struct txn_scheduler *scheduler, struct txn_job *job)
@@ -669,7 +711,7 @@ static void on_job_wake(struct pending_request *request)
     if (job->state == TXN_JOB_SUSPENDED && may_be_suspended(scheduler->env, job)) {
         submit(scheduler, job);
     } else if (job->state == TXN_JOB_SUSPENDED || job->state == TXN_JOB_AWAITING_MEMORY) {
-        give_up(scheduler, job);
+        stop_waiting(scheduler, job, false /* contended */);
     }
 }
 
@@ -872,7 +914,8 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
         return;
     }
     job->started_ms = env->now.wall_ms;
-    job->suspects_until_ns = env->now.ns + job->timeout_ms * NS_PER_MS;
+    job->suspects_until_ns =
+        env->now.ns + (job->timeout_ms - MIN(job->timeout_ms, request->waited_ms)) * NS_PER_MS;
     job->stream = stream;
     job->has_fixed_deadline = request->has_fixed_deadline;
     job->tries_once = request->tries_once;
@@ -1005,7 +1048,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
                     .protocol = protocol,
                     .routes = &scheduler->routes,
                     .reservations = &scheduler->reservations,
-                    .hooks = {on_batch_finish, submit, on_long, on_stuck, wake, scheduler}},
+                    .hooks = {on_batch_finish, submit, on_long, divide, wake, scheduler}},
         .turn = {.fire = on_turn, .context = scheduler},
     };
     txn_routes_init(&scheduler->routes, vnodes);

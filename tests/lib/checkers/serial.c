@@ -343,6 +343,22 @@ static void add_real_time_edges(struct checker *checker, uint32_t from)
     }
 }
 
+/* The commands of one connection take effect in the order in which they were sent. */
+static void add_pipeline_edge(struct checker *checker, uint32_t from)
+{
+    const struct serial_txn *txns = checker->history->txns;
+
+    if (txns[from].connection == 0 || txns[from].status != SERIAL_COMMITTED) {
+        return;
+    }
+    for (uint32_t t = from + 1; t < checker->history->count; t++) {
+        if (txns[t].connection == txns[from].connection && txns[t].status == SERIAL_COMMITTED) {
+            add_edge(checker, from, t, "pipeline");
+            return;
+        }
+    }
+}
+
 /* -- The search for a cycle. */
 
 /* Print a shortest cycle through `start`, if there is one, and return whether there is. */
@@ -422,6 +438,7 @@ enum serial_verdict serial_check(const struct serial_history *history, struct bu
     }
     for (uint32_t t = 0; t < history->count && verdict == SERIAL_OK; t++) {
         add_real_time_edges(&checker, t);
+        add_pipeline_edge(&checker, t);
     }
     if (verdict == SERIAL_OK) {
         verdict = find_cycle(&checker);

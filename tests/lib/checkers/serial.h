@@ -1,10 +1,10 @@
 /* tests/lib/checkers/serial.h - strict-serializability checker for transactions on lists.
  *
  * Every element is unique, so a read of a list reveals the order of all earlier appends to it. The
- * checker derives the write-write, write-read, read-write and real-time dependencies between the
- * transactions, and searches them for a cycle (Kingsbury and Alvaro, "Elle: inferring isolation
- * anomalies from experimental observations", VLDB 2020). A history may also replace a list by a
- * single element. The lists before and after a replacement are ordered by real time only.
+ * checker derives the write-write, write-read, read-write, real-time and pipeline dependencies
+ * between the transactions, and searches them for a cycle (Kingsbury and Alvaro, "Elle: inferring
+ * isolation anomalies from experimental observations", VLDB 2020). A history may also replace a
+ * list by a single element. The lists before and after a replacement are ordered by real time only.
  *
  * A reported anomaly is always real. An anomaly that no read or length reveals is not found. */
 #pragma once
@@ -34,6 +34,7 @@ enum { SERIAL_OPS_MAX = 8 };
 struct serial_txn {
     enum serial_status status;
     uint64_t invoke, ret; /* Unique logical times. `ret` counts only if SERIAL_COMMITTED. */
+    uint64_t connection;  /* If not 0, the committed transactions that share it keep their order. */
     uint32_t ops_count;
     struct serial_op ops[SERIAL_OPS_MAX];
 };

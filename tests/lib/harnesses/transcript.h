@@ -16,6 +16,8 @@
  *     n1 set k v                send a command to n1 and wait for the reply
  *     n1 set k v &              send a command without waiting
  *     n1:cluster get k          send a command to the cluster-mode listener
+ *     n1:2 get k                send a command on a further connection, from 2 to 19
+ *     n1 set a 1 | get b        send a pipeline in one packet
  *     n1 set k~1500 v           pad a word to 1500 bytes; it is printed as k~
  *     n1 echo "a b\nc"          quote a word with spaces; its first \n is a line end
  *     n1 rf.bulkwrite b 1 a 2   send these keys and values as a batch

@@ -12,26 +12,33 @@
 #include <stdio.h>
 #include <string.h>
 
-/* -- Clients: one connection for each listener of each node. */
+/* -- Clients. */
 
-static const char *client_name(struct world *world, unsigned index, unsigned listener_mode)
+static const char *client_name(struct world *world, unsigned index, unsigned number)
 {
+    if (number > WORLD_CLUSTER_CLIENT) {
+        return arena_printf(&world->step, "%s:%u", world->nodes[index].name, number);
+    }
     return arena_printf(&world->step, "%s%s", world->nodes[index].name,
-                        listener_mode == LISTENER_CLUSTER ? ":cluster" : "");
+                        number == WORLD_CLUSTER_CLIENT ? ":cluster" : "");
 }
 
-/* Return the listener that client `id` is connected to. */
-static unsigned listener_of(const struct world *world, unsigned index, uint64_t id)
+/* Return the number of the connection `id`. */
+static unsigned connection_of(const struct world *world, unsigned index, uint64_t id)
 {
-    return world->nodes[index].clients[LISTENER_CLUSTER].id == id ? LISTENER_CLUSTER
-                                                                  : LISTENER_STANDALONE;
+    for (unsigned number = 1; number < WORLD_CLIENTS; number++) {
+        if (world->nodes[index].clients[number].id == id && id != 0) {
+            return number;
+        }
+    }
+    return 0;
 }
 
 /* Print each complete reply in the bytes that a node sends to client `id`. */
 static void on_client_bytes(struct world *world, unsigned index, uint64_t id, struct bytes bytes)
 {
-    unsigned listener_mode = listener_of(world, index, id);
-    struct world_client *client = &world->nodes[index].clients[listener_mode];
+    unsigned number = connection_of(world, index, id);
+    struct world_client *client = &world->nodes[index].clients[number];
     struct resp_value reply;
 
     if (world_load_bytes(world, id, bytes)) {
@@ -41,7 +48,7 @@ static void on_client_bytes(struct world *world, unsigned index, uint64_t id, st
     while (err == OK && resp_client_next(&client->parser, &world->step, &reply) == OK) {
         bool is_invalidation = reply.type == RESP_PUSH && reply.items_count == 2;
         client->waiting -= client->waiting > 0 && !is_invalidation;
-        print_reply(world, client_name(world, index, listener_mode), &reply);
+        print_reply(world, client_name(world, index, number), &reply);
     }
     ASSERT(err == OK);
 }
@@ -49,11 +56,11 @@ static void on_client_bytes(struct world *world, unsigned index, uint64_t id, st
 /* Outstanding commands get no reply. */
 static void on_client_closed(struct world *world, unsigned index, uint64_t id)
 {
-    unsigned listener_mode = listener_of(world, index, id);
-    struct world_client *client = &world->nodes[index].clients[listener_mode];
+    unsigned number = connection_of(world, index, id);
+    struct world_client *client = &world->nodes[index].clients[number];
 
     if (client->open && client->waiting > 0) {
-        print_line(world, "%s > (closed)", client_name(world, index, listener_mode));
+        print_line(world, "%s > (closed)", client_name(world, index, number));
     }
     client->open = false;
     client->waiting = 0;
@@ -77,13 +84,13 @@ static void encode_command(struct buf *out, const struct bytes *args, size_t cou
     buf_release(&batch);
 }
 
-void world_command(struct world *world, unsigned index, enum listener_mode listener_mode,
-                   const struct bytes *args, size_t count)
+void world_command(struct world *world, unsigned index, unsigned number, const struct bytes *args,
+                   size_t count)
 {
     const struct bytes ask_for_linearizable =
         BYTES_LITERAL("CLIENT REPLY SKIP\r\nRF.CONSISTENCY SET linearizable\r\n");
     struct cluster *cluster = &world->cluster;
-    struct world_client *client = &world->nodes[index].clients[listener_mode];
+    struct world_client *client = &world->nodes[index].clients[number];
     struct buf bytes, text;
 
     buf_init(&bytes, SIZE_MAX);
@@ -100,20 +107,29 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
         }
     }
     /* Encode first, because printing resets the arena of `args`. */
-    encode_command(&bytes, args, count);
-    print_line(world, "%s <%.*s", client_name(world, index, listener_mode), (int)text.size,
+    unsigned commands_count = 0;
+    for (size_t first = 0, end = 0; end <= count; end++) {
+        if (end == count || bytes_equal(args[end], BYTES_LITERAL("|"))) {
+            encode_command(&bytes, args + first, end - first);
+            commands_count++;
+            first = end + 1;
+        }
+    }
+    print_line(world, "%s <%.*s", client_name(world, index, number), (int)text.size,
                (char *)text.data);
     if (cluster->hosts[index].core == NULL) {
-        print_line(world, "%s > (refused)", client_name(world, index, listener_mode));
+        print_line(world, "%s > (refused)", client_name(world, index, number));
     } else {
         if (!client->open) {
             client->open = true;
-            client->id = cluster_connect(cluster, index, listener_mode);
+            client->id = cluster_connect(cluster, index,
+                                         number == WORLD_CLUSTER_CLIENT ? LISTENER_CLUSTER
+                                                                        : LISTENER_STANDALONE);
             if (world->linearizable_clients) {
                 cluster_send(cluster, index, client->id, ask_for_linearizable);
             }
         }
-        client->waiting++;
+        client->waiting += commands_count;
         cluster_send(cluster, index, client->id, buf_bytes(&bytes));
     }
     buf_release(&bytes);
@@ -122,8 +138,10 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
 
 static void close_clients(struct world *world, unsigned index)
 {
-    for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
-        on_client_closed(world, index, world->nodes[index].clients[listener_mode].id);
+    for (unsigned number = 0; number < WORLD_CLIENTS; number++) {
+        if (world->nodes[index].clients[number].open) {
+            on_client_closed(world, index, world->nodes[index].clients[number].id);
+        }
     }
 }
 
@@ -451,8 +469,8 @@ void world_init(struct world *world, struct buf *out)
         struct world_node *node = &world->nodes[i];
         (void)snprintf(node->name, sizeof(node->name), "n%u", i + 1);
         buf_init(&node->written, SIZE_MAX);
-        for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
-            resp_client_init(&node->clients[listener_mode].parser, SIZE_MAX);
+        for (unsigned number = 0; number < WORLD_CLIENTS; number++) {
+            resp_client_init(&node->clients[number].parser, SIZE_MAX);
         }
         for (unsigned other = 0; other < WORLD_NODES_MAX; other++) {
             world->routes[i][other].delay_ns = NS_PER_MS;
@@ -465,8 +483,8 @@ void world_release(struct world *world)
     cluster_release(&world->cluster);
     for (unsigned i = 0; i < WORLD_NODES_MAX; i++) {
         struct world_node *node = &world->nodes[i];
-        for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
-            resp_client_release(&node->clients[listener_mode].parser);
+        for (unsigned number = 0; number < WORLD_CLIENTS; number++) {
+            resp_client_release(&node->clients[number].parser);
         }
         if (node->copy != NULL) {
             storage_close(node->copy);

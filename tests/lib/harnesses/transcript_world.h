@@ -15,7 +15,10 @@
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 
-enum { WORLD_NODES_MAX = 9, WORLD_LISTENERS = 2, WORLD_ACTORS_MAX = 64, WORLD_SAVED_MAX = 8 };
+enum { WORLD_NODES_MAX = 9, WORLD_ACTORS_MAX = 64, WORLD_SAVED_MAX = 8 };
+
+/* The connections to a node. Number 0 is the usual one, 1 is that to the cluster-mode listener. */
+enum { WORLD_CLUSTER_CLIENT = 1, WORLD_CLIENTS = 20 };
 
 struct world_client {
     uint64_t id;
@@ -32,7 +35,7 @@ struct world_node {
     bool serving;
     bool deaf;  /* The node gets no replica set changes. */
     bool older; /* The node does not know the newest message types. */
-    struct world_client clients[WORLD_LISTENERS];
+    struct world_client clients[WORLD_CLIENTS];
     uint64_t gets_printed, scans_printed;
     uint64_t evicted_printed, sampled_printed; /* As of the last `evictions`. */
     struct buf written;                        /* The keys written since the last sync, as text. */
@@ -78,9 +81,10 @@ void world_release(struct world *world);
 void world_start(struct world *world, unsigned node);
 /* Kill a node. With `power`, its unsynced commits are lost. */
 void world_kill(struct world *world, unsigned node, bool power);
-/* Send a client command and print it. The reply is printed when it arrives. */
-void world_command(struct world *world, unsigned node, enum listener_mode listener_mode,
-                   const struct bytes *args, size_t count);
+/* Send client commands, separated by the word |, in one packet on the connection `number`, and
+ * print them. The replies are printed when they arrive. */
+void world_command(struct world *world, unsigned node, unsigned number, const struct bytes *args,
+                   size_t count);
 /* Back up the node's data directory, replacing any earlier backup. */
 void world_disk_copy(struct world *world, unsigned node);
 /* Restore the backup of `from` onto an idle host. */

@@ -378,8 +378,8 @@ static bool take_result(struct sim *sim, struct serial_op *op, const struct resp
     return reply->type == RESP_NIL || (op->length > 0 && reply->text.size % ELEMENT_SIZE == 0);
 }
 
-static bool lists_done(struct sim *sim, const struct command *command,
-                       const struct resp_value *reply)
+static bool lists_done(struct sim *sim, const struct sim_client *client,
+                       const struct command *command, const struct resp_value *reply)
 {
     struct serial_txn *txn = &sim->transactions.history.txns[command->ops[0]];
     bool is_array = reply->type == RESP_ARRAY, is_repetition = txn->status == SERIAL_COMMITTED;
@@ -410,6 +410,8 @@ static bool lists_done(struct sim *sim, const struct command *command,
     sim_mark(sim, MARK_LIST_COMMITTED);
     txn->status = SERIAL_COMMITTED;
     txn->ret = ++sim->stamp;
+    /* A request with a token may have committed on another connection. */
+    txn->connection = command->has_token ? 0 : client->conn + 1;
     return true;
 }
 
@@ -531,7 +533,7 @@ bool transactions_on_reply(struct sim *sim, struct sim_client *client,
     case COMMAND_BALANCE:
         return balance_of(reply, &balance);
     default:
-        return lists_done(sim, command, reply);
+        return lists_done(sim, client, command, reply);
     }
 }
 

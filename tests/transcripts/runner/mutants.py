@@ -16,8 +16,8 @@ import sys
 
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
-    "one_sibling_copied": "causal/no_command_drops_a_sibling",
-    "read_siblings_deleted": "causal/no_command_drops_a_sibling",
+    "one_sibling_copied": "no_command_drops_a_sibling",
+    "read_siblings_deleted": "no_command_drops_a_sibling",
     "log_hold_ignored": "a_cursor_holds_the_log",
     "page_mismatch_trusted": "a_page_that_still_differs_is_validated",
     "changes_gap_ignored": "an_ended_hold_resets_the_consumer",
@@ -60,6 +60,10 @@ KILLED_BY = {
     "script_change_not_delayed": "a_change_of_code_reaches_every_node",
     "functions_not_refreshed": "a_function_runs_without_any_of_its_replicas",
     "script_fails_its_job": "a_lost_script_fails_no_other_command",
+    "pipeline_ignores_order": "one_of_two_clients_sees_the_other",
+    "pipeline_runs_plain": "a_read_does_not_overtake_a_read",
+    "postponed_call_overtaken": "no_command_overtakes_a_postponed_one",
+    "key_fails_its_pipeline": "keys_without_a_quorum_fail_by_themselves",
     "scan_ahead_ignores_writes": "a_write_outdates_the_keys_read_ahead",
     "scan_ahead_ignores_flush": "a_write_outdates_the_keys_read_ahead",
     "scan_ahead_ignores_expiry": "a_write_outdates_the_keys_read_ahead",

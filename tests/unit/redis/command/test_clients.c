@@ -107,7 +107,7 @@ END_TEST
 
 TEST(select_waits_for_all_earlier_commands)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET a 0\r\nSELECT 1\r\nSET a 1\r\n");
     ck_assert_uint_eq(fake->pending_count, 1);

@@ -176,7 +176,8 @@ TEST(a_stopping_node_redirects_the_whole_transaction)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake->later = true;
-    fake_send(fake, 1, "GET foo\r\nMULTI\r\nPUBLISH c 1\r\nSET foo 1\r\nEXEC\r\n");
+    fake_send(fake, 1, "GET foo\r\n");
+    fake_send(fake, 1, "MULTI\r\nPUBLISH c 1\r\nSET foo 1\r\nEXEC\r\n");
     clients_drain(fake->clients, fake->now, true);
     fake_answer_all(fake);
     ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n"

@@ -115,23 +115,26 @@ static const char *rounds_of(const char *pipeline)
 TEST(commands_wait_only_where_the_order_requires_it)
 {
     static const char *const CASES[][2] = {
-        {"SET a 1\r\nSET b 1\r\nGET c\r\n", "ppp "},
-        {"SET a 1\r\nSET b 1\r\nINCR c\r\nINCR d\r\n", "pp tt "},
-        {"INCR a\r\nSET b 1\r\nEXPIRE b 5\r\nSET c 1\r\n", "tttt "},
-        {"INCR a\r\nGET b\r\nINCR c\r\nGET c\r\n", "tptt "},
-        {"GET a\r\nINCR a\r\nINCR b\r\n", "p tt "},
-        {"GET a\r\nDEL b c\r\nEVAL return 0\r\nGET d\r\nMGET a b\r\n", "p tttt "},
+        {"SET a 1\r\n", "p "},
+        {"SET a 1\r\nSET b 1\r\nGET c\r\n", "ttt "},
+        {"GET a\r\nHGET b x\r\nINCR c\r\nEXPIRE b 5\r\nSET c 1\r\n", "ttttt "},
+        {"GET a\r\nDEL b c\r\nEVAL return 0\r\nGET d\r\nMGET a b\r\n", "ttttt "},
         {"MSET a 1 b 2\r\nGETRANGE c 0 1\r\nEXISTS d\r\nMGET e\r\n", "tttt "},
-        {"MSET a 1 b 2\r\nOBJECT IDLETIME c\r\n", "t p "},
-        {"GET a\r\nEXPIRE a 5\r\nGET b\r\nEXPIRE b 5\r\n", "p ttt "},
+        {"MSET a 1 b 2\r\nOBJECT IDLETIME c\r\nGET d\r\n", "t p p "},
+        {"GET a\r\nRF.GET b\r\nRF.SET c 1\r\nGET d\r\nGET e\r\n", "t p p tt "},
+        {"RF.WITH W 3 SET a 1\r\nRF.WITH W 3 SET b 1\r\nRF.WITH R 3 GET c\r\n", "p p p "},
+        {"RF.WITH TIMEOUT 50 GET a\r\nRF.WITH TIMEOUT 50 GET b\r\n", "p p "},
+        {"RF.WITH R 2 GET a\r\nRF.WITH CONSISTENCY linearizable SET b 1\r\n", "tt "},
+        {"RF.WITH R 1 GET a\r\nRF.WITH W 1 SET b 1\r\nGET c\r\n", "pp p "},
+        {"RF.CONSISTENCY SET quorum\r\nSET a 1\r\nGET b\r\nGET a\r\n", "pp p "},
         {"INCR a\r\nSELECT 1\r\nCLIENT SETINFO LIB-VER 1\r\nPING\r\nINCR a\r\n", "tt "},
         {"INCR a\r\nSCRIPT LOAD return\r\nSORT b\r\nXREAD STREAMS c 0\r\n", "tttt "},
         {"MULTI\r\nINCR a\r\nEXEC\r\nGET b\r\nMULTI\r\nSELECT 0\r\nINCR c\r\nEXEC\r\n", "ttt "},
-        {"SET a 1\r\nMULTI\r\nINCR b\r\nEXEC\r\nSET c 1\r\n", "p tt "},
+        {"SET a 1\r\nMULTI\r\nINCR b\r\nEXEC\r\nSET c 1\r\n", "ttt "},
         {"INCR a\r\nMULTI\r\nSELECT 1\r\nINCR b\r\nEXEC\r\nINCR c\r\n", "t p t "},
         {"INCR a\r\nWATCH b\r\nMULTI\r\nINCR b\r\nEXEC\r\nINCR c\r\n", "t p p t "},
         {"INCR a\r\nRF.WITH W 1 SET b 1\r\n", "t p "},
-        {"HGET a x\r\nHGET a y\r\nHLEN a\r\nHSET a x 1\r\n", "p tt t "},
+        {"HGET a x\r\nHGET a y\r\nHLEN a\r\nHSET a x 1\r\n", "tttt "},
     };
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         ck_assert_str_eq(rounds_of(CASES[i][0]), CASES[i][1]);
@@ -142,7 +145,7 @@ END_TEST
 /* Keys of the same name wait for each other in all databases. */
 TEST(a_deferred_command_keeps_its_database)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
 
     fake->later = true;
     fake_send(fake, 1,

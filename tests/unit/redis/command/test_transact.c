@@ -87,7 +87,7 @@ TEST(each_outcome_has_an_error_that_names_its_cause)
     };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake_ask(fake, 1, "CONFIG SET notify-keyspace-events KEA");
-    for (fake->txn_outcome = 1; fake->txn_outcome < OUTCOME_END; fake->txn_outcome++) {
+    for (fake->txn_outcome = 1; fake->txn_outcome < OUTCOME_POSTPONED; fake->txn_outcome++) {
         expect_prefix(fake, "INCR a", EXPECTED[fake->txn_outcome][0]);
         ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INCR a"), EXPECTED[fake->txn_outcome][1]));
     }

@@ -105,7 +105,7 @@ END_TEST
 
 TEST(fast_results_widen_the_window_only_while_sessions_wait)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
     char line[32];
 
     for (unsigned i = 0; i < 80; i++) {
@@ -333,7 +333,7 @@ END_TEST
 
 TEST(the_limit_on_the_wait_applies_behind_a_command_on_the_same_key_but_not_during_a_pause)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
 
     fake->options.queue_max_time_ms = 300;
     fake_send(fake, 1, "CLIENT PAUSE 1000 LOCAL\r\nGET k\r\n");

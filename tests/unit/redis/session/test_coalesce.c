@@ -71,6 +71,7 @@ TEST(a_coalesced_group_does_not_overflow_the_table)
 {
     struct fake *fake = fake_new(1);
     fake->options.requests_max = 4;
+    fake->options.consistency = CONSISTENCY_QUORUM;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake->later = true;
@@ -88,6 +89,7 @@ TEST(coalesced_gets_respect_the_output_limit)
     char set[1100],
         get[] = "GET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\n";
     fake->options.client_pause_bytes = 4000;
+    fake->options.consistency = CONSISTENCY_QUORUM;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     snprintf(set, sizeof(set), "SET a %01000d\r\n", 0);

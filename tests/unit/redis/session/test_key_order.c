@@ -1,9 +1,10 @@
-/* tests/unit/redis/session/test_key_order.c - program order among the commands on one key. */
+/* tests/unit/redis/session/test_key_order.c - the order of the commands on one key, in a
+ * `quorum` database. */
 #include "tests/lib/fakes/clients_fake.h"
 
 TEST(a_key_in_flight_defers_later_commands_on_it)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET a 1\r\nGET b\r\nGET a\r\nGET c\r\n");
     ck_assert_uint_eq(fake->pending_count, 3); /* Only GET a is deferred. */
@@ -21,7 +22,7 @@ END_TEST
 
 TEST(deferred_calls_run_in_program_order)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET a 1\r\nSET a 2\r\nRF.WITH R 1 GET a\r\nSET a 3\r\nGET a\r\nPING\r\n");
@@ -53,6 +54,7 @@ TEST(the_memory_of_deferred_calls_is_bounded)
 {
     struct fake *fake = fake_new(1);
     char *line = malloc(40000 + 32);
+    fake->options.consistency = CONSISTENCY_QUORUM;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake->later = true;
@@ -81,6 +83,7 @@ TEST(a_deferred_call_waits_for_unread_output)
     struct fake *fake = fake_new(1);
     char set[1100];
     fake->options.client_pause_bytes = 4000;
+    fake->options.consistency = CONSISTENCY_QUORUM;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     snprintf(set, sizeof(set), "SET a %01000d\r\n", 0);
@@ -103,6 +106,7 @@ TEST(a_deferred_call_waits_while_too_many_replies_are_held)
     struct fake *fake = fake_new(1);
     char set[5100];
     fake->options.client_pause_bytes = 4000;
+    fake->options.consistency = CONSISTENCY_QUORUM;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);
@@ -128,7 +132,7 @@ END_TEST
 /* Otherwise a client that does not read would delay a graceful shutdown. */
 TEST(a_stopping_node_runs_deferred_calls_despite_unread_output)
 {
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET a 1\r\nSET a 2\r\nGET a\r\nGET a\r\n");
     clients_on_blocked(fake->clients, fake->now, 1, 5000);

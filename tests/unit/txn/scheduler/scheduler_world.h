@@ -394,8 +394,8 @@ static inline void world_init(uint8_t n)
         struct test_node *node = &world.nodes[i];
         node->config = (struct options){
             .n = n,
-            .r = n,
-            .w = n,
+            .r = (uint8_t)(n / 2 + 1),
+            .w = (uint8_t)(n / 2 + 1),
             .requests_max = 1000,
             .max_value_bytes = 1024,
             .txn_keys_max = WIDE_KEYS,

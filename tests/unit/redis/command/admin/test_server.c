@@ -635,6 +635,7 @@ TEST(the_catalog_has_no_password_and_overrides_the_configuration)
 TEST(deferred_commands_are_checked_against_acls_again)
 {
     struct fake *fake = fake_pair(LISTENER_STANDALONE);
+    fake->options.consistency = CONSISTENCY_QUORUM;
     expect_of(fake, 1, "ACL SETUSER app on nopass ~* +get +set", "+OK\r\n");
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     fake->later = true;

@@ -328,6 +328,7 @@ TEST(pushes_come_between_replies_that_wait)
 {
     struct fake *fake = new_fake();
 
+    fake->options.consistency = CONSISTENCY_QUORUM; /* The reads can end in any order. */
     fake_ask(fake, 1, "HELLO 3");
     fake_ask(fake, 1, "SUBSCRIBE c");
     fake->later = true;

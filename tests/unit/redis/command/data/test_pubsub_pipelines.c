@@ -105,6 +105,7 @@ TEST(a_message_waits_for_all_earlier_writes_and_no_later_one)
 {
     struct fake *fake = new_fake();
 
+    fake->options.consistency = CONSISTENCY_QUORUM; /* The writes can end in any order. */
     fake_send(fake, 1, "SET a 1\r\nPUBLISH c 1\r\nSET b 1\r\nPUBLISH c 2\r\nSET d 1\r\n");
     fake_answer(fake, 1);
     expect_sent(fake, "");
