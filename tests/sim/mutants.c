@@ -58,6 +58,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_write_ignores_cutoff] = PROFILE_ABANDONED,
     [MUTANT_job_ignores_cutoff] = PROFILE_ABANDONED,
     [MUTANT_stop_spins] = PROFILE_BYSTANDERS,
+    [MUTANT_founds_without_wait] = PROFILE_MEMBERS,
     [MUTANT_slow_disk_is_prompt] = PROFILE_HUNG_DISK,
     [MUTANT_round_not_relayed] = PROFILE_BRIDGE,
     [MUTANT_region_counts_any_replica] = PROFILE_REGIONS,
