@@ -233,7 +233,7 @@
     {"rf.setn", -2, {EXCLUSIVE, MEMBERS}, "admin", "admin slow dangerous", 0, 0, 0, NULL, "",
      "1.0.0", "module",
      "Changes the replication factor N or the counts per region, and optionally R and W.",
-     "n:string [quorums(r:integer w:integer)] [=force:FORCE] [how<=plan:PLAN|=follow:FOLLOW>]",
+     "n:string [quorums(r:string w:string)] [=force:FORCE] [how<=plan:PLAN|=follow:FOLLOW>]",
      PATH_HANDLER, run_rf_setn, 0},
     {"rf.slowlog", 1, {EXCLUSIVE, NO_PAUSE, NO_SLOWLOG}, "admin noscript no_multi loading stale",
      "admin slow dangerous", 0, 0, 0, NULL, "", "2.0.0", "module",

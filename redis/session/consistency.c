@@ -175,10 +175,9 @@ bool consistency_resolve(const struct session *session, const struct consistency
 
 /* ---- Parsing ---- */
 
-static bool parse_quorum_size(struct invocation *in, const char *name, struct bytes text,
-                              uint8_t *out)
+bool consistency_parse_size(struct reply *reply, const char *name, struct bytes text, unsigned n,
+                            uint8_t *out)
 {
-    unsigned n = in->clients->options->n;
     int64_t value;
 
     if (bytes_equal_nocase(text, "one")) {
@@ -188,10 +187,10 @@ static bool parse_quorum_size(struct invocation *in, const char *name, struct by
     } else if (bytes_equal_nocase(text, "all")) {
         value = REQUESTED_ALL;
     } else if (!bytes_to_i64(text, &value)) {
-        reply_error_printf(&in->reply, "ERR %s must be one, quorum, all or a number from 1 to %u",
-                           name, n);
+        reply_error_printf(reply, "ERR %s must be one, quorum, all or a number from 1 to %u", name,
+                           n);
         return false;
-    } else if (!check_quorum_size(&in->reply, name, value, n)) {
+    } else if (!check_quorum_size(reply, name, value, n)) {
         return false;
     }
     *out = (uint8_t)value;
@@ -277,6 +276,8 @@ static bool refuse(struct invocation *in, const char *error)
 bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
                        struct consistency_request *request)
 {
+    unsigned n = in->clients->options->n;
+
     while (*at < in->argc) {
         struct bytes name = in->argv[*at];
         struct bytes value = invocation_arg(in, *at + 1);
@@ -329,8 +330,8 @@ bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
         if (is_sloppy) {
             request->sloppy = sloppy_of(value);
         }
-        if ((is_r && !parse_quorum_size(in, "R", value, &request->r)) ||
-            (is_w && !parse_quorum_size(in, "W", value, &request->w)) ||
+        if ((is_r && !consistency_parse_size(&in->reply, "R", value, n, &request->r)) ||
+            (is_w && !consistency_parse_size(&in->reply, "W", value, n, &request->w)) ||
             (is_timeout && !parse_timeout(in, value, &request->timeout_ms))) {
             return false;
         }

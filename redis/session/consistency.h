@@ -57,6 +57,10 @@ bool consistency_resolve(const struct session *session, const struct consistency
  */
 bool consistency_is_regional(const struct session *session,
                              const struct consistency_request *request);
+/* Parse one, quorum, all or a number from 1 to `n` into the R or W of a struct consistency_request.
+ * Return false for any other text, with an error about `name` in `reply`. */
+bool consistency_parse_size(struct reply *reply, const char *name, struct bytes text, unsigned n,
+                            uint8_t *out);
 /* Return how many of `n` replicas `size`, the R or W of a struct consistency_request, stands for.
  */
 unsigned consistency_requested_size(unsigned size, unsigned n);

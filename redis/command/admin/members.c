@@ -8,6 +8,7 @@
 #include "redis/command/admin/users.h"
 #include "redis/info/audit.h"
 #include "redis/info/status.h"
+#include "redis/session/consistency.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -631,7 +632,8 @@ enum run run_rf_setn(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_REPLICATION};
     bool all = in->argc > 3 && !bytes_equal_nocase(in->argv[2], "force");
-    int64_t n, r, w;
+    uint8_t r = REQUESTED_MAJORITY, w = REQUESTED_MAJORITY;
+    int64_t n;
 
     if (in->argv[1].size > 0 && memchr(in->argv[1].data, '=', in->argv[1].size) != NULL) {
         return set_region_counts(in);
@@ -639,18 +641,19 @@ enum run run_rf_setn(struct invocation *in)
     if (!invocation_parse_i64(in, in->argv[1], &n)) {
         return RUN_REPLIED;
     }
-    r = w = n / 2 + 1;
-    if (all && (!invocation_parse_i64(in, in->argv[2], &r) ||
-                !invocation_parse_i64(in, in->argv[3], &w))) {
+    if (n < 1 || n > CONFIGURATION_REPLICAS_MAX) {
+        reply_error_printf(&in->reply, "ERR N must be from 1 to %d", CONFIGURATION_REPLICAS_MAX);
         return RUN_REPLIED;
     }
-    if (n < 1 || n > CONFIGURATION_REPLICAS_MAX || r < 1 || r > n || w < 1 || w > n) {
-        reply_error_printf(&in->reply, "ERR N must be from 1 to %d, and R and W from 1 to N",
-                           CONFIGURATION_REPLICAS_MAX);
+    if (all && (!consistency_parse_size(&in->reply, "R", in->argv[2], (unsigned)n, &r) ||
+                !consistency_parse_size(&in->reply, "W", in->argv[3], (unsigned)n, &w))) {
         return RUN_REPLIED;
     }
-    request.replication =
-        (struct configured_replication){.n = (uint8_t)n, .r = (uint8_t)r, .w = (uint8_t)w};
+    request.replication = (struct configured_replication){
+        .n = (uint8_t)n,
+        .r = (uint8_t)consistency_requested_size(r, (unsigned)n),
+        .w = (uint8_t)consistency_requested_size(w, (unsigned)n),
+    };
     return check_quorum_options(in, request.replication)
                ? submit_and_reply(in, &request, parse_force(in, &request, all ? 4 : 2))
                : RUN_REPLIED;

@@ -129,9 +129,25 @@ TEST(setn_defaults_r_and_w_to_majorities)
     expect(fake, "RF.SETN 3 1 3", "$-1\r\n");
     ck_assert_uint_eq(fake->wished.replication.r, 1);
     ck_assert_uint_eq(fake->wished.replication.w, 3);
-    expect(fake, "RF.SETN 10", "-ERR N must be from 1 to 9, and R and W from 1 to N\r\n");
+    expect(fake, "RF.SETN 10", "-ERR N must be from 1 to 9\r\n");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.SETN 3 1 1"), "needs r + w above n"));
     expect(fake, "RF.SETN 5 3", "-ERR syntax error\r\n");
+    fake_free(fake);
+}
+
+TEST(the_words_for_r_and_w_refer_to_the_new_n)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "RF.SETN 5 one ALL", "$-1\r\n");
+    ck_assert_uint_eq(fake->wished.replication.r, 1);
+    ck_assert_uint_eq(fake->wished.replication.w, 5);
+    expect(fake, "RF.SETN 6 quorum 5", "$-1\r\n");
+    ck_assert_uint_eq(fake->wished.replication.r, 4);
+    ck_assert_uint_eq(fake->wished.replication.w, 5);
+    expect(fake, "RF.SETN 5 most 3", "-ERR R must be one, quorum, all or a number from 1 to 5\r\n");
+    expect(fake, "RF.SETN 5 3 6",
+           "-ERR W must be from 1 to 5 (the replication factor N), not 6\r\n");
     fake_free(fake);
 }
 
@@ -259,7 +275,8 @@ UNIT_MAIN(fewer_racks_than_replicas_raise_an_alert, follow_does_not_propose_a_ch
           recover_requires_accepting_data_loss,
           a_change_in_progress_can_be_paused_resumed_and_cancelled,
           members_are_given_weights_by_name, setn_defaults_r_and_w_to_majorities,
-          a_node_of_another_major_version_may_not_join, the_slow_log_hides_the_proof_of_a_join,
-          a_plan_changes_nothing, a_change_reports_null_then_progress_then_ok,
-          a_joining_node_receives_the_configuration, a_removed_member_is_not_shown,
-          a_removed_node_redirects_its_cluster_clients, a_member_is_shown_with_its_hostname)
+          the_words_for_r_and_w_refer_to_the_new_n, a_node_of_another_major_version_may_not_join,
+          the_slow_log_hides_the_proof_of_a_join, a_plan_changes_nothing,
+          a_change_reports_null_then_progress_then_ok, a_joining_node_receives_the_configuration,
+          a_removed_member_is_not_shown, a_removed_node_redirects_its_cluster_clients,
+          a_member_is_shown_with_its_hostname)
