@@ -12,15 +12,22 @@ stores a hint: the write and its target. Rules, with the mutants that break them
   - A hint that supersedes an earlier one for the same target also carries the earlier dot
     (hint_superseded_drops_dot).
   - A delete leaves a hint like any other write (delete_leaves_no_hint).
+  - A replica that is new or has lost its disk waits for hints, because the dot of a hint may then be in no version
+    vector (no_hint_wait). The wait survives a restart (hint_wait_not_stored).
+  - No replica collects tombstones while its last report from another one names a wait (hint_wait_not_reported).
+  - The wait ends when every fallback has answered that it stores no hint (hint_answer_omits_hints), including those
+    that are away (hint_wait_skips_absent).
+  - A fallback refuses the hints of a former replica, which may still be in flight when it answers
+    (hint_of_former_replica).
 
-Schedules are random, as in partition_model.py. At most one replica loses its disk and rebuilds from the others. Such
-runs have no deletes, because a write known only to a hint could reappear after a delete that never saw it. The
-checks are those of partition_model.py, plus:
+Schedules are random, as in partition_model.py. At most one replica is replaced by an empty one, which rebuilds from
+the others. The checks are those of partition_model.py, by which no deleted value may return, plus:
   - A dropped hint is durable at its target, or a later hint carries its dot.
   - An acknowledged write is on W disks when it is acknowledged, and survives as long as one of them does.
 
 Usage: hint_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
+import itertools
 import random
 import sys
 
@@ -36,6 +43,7 @@ class Fallback:
     def __init__(self):
         self.hints, self.next = {}, 0  # sequence -> (target, delta, dots of superseded hints)
         self.lost = None
+        self.is_away = False  # it then neither delivers nor answers
         self.sync()
 
     def sync(self):
@@ -89,8 +97,12 @@ class Run:
         self.net = []  # replicated writes in flight
         self.held = []  # unsent hints: (coordinator, its epoch, target, delta)
         self.events, self.acked, self.issued = {}, set(), set()
-        self.lossy = self.rnd.random() < 0.2
-        self.reset = self.lossy  # one disk may be lost
+        self.reset = self.rnd.random() < 0.5  # one disk may be lost
+        self.waits = {}  # replica that waits for hints -> the fallbacks that have answered
+        self.reported_waits = set()  # (receiver, sender) of the reports that name a wait
+        self.strays = []  # hints of the replaced replica that are still in flight: (target, delta)
+        self.is_isolated = self.reset and self.rnd.random() < 0.7  # until the loss, the replicas exchange nothing
+        self.loses_early = self.rnd.random() < 0.25  # the disk is lost before a hint has arrived
         self.keys = ["k%d" % i for i in range(self.rnd.randint(1, 2))]
         self.failure = None
 
@@ -109,7 +121,7 @@ class Run:
     def write(self, n, step):
         rnd, r = self.rnd, self.reps[n]
         k, ctx, plain, val = rnd.choice(self.keys), None, True, "v%d" % step
-        if rnd.random() < 0.35 and not self.lossy:
+        if rnd.random() < 0.35:
             val = None
         if rnd.random() < 0.25:
             plain = False
@@ -124,7 +136,7 @@ class Run:
         for m in self.replicas:
             if m == n:
                 continue
-            if rnd.random() < 0.4:
+            if rnd.random() < 0.4 and not self.is_isolated:
                 self.net.append((m, delta, r.epoch, n))
             elif rnd.random() < 0.8 and not (val is None and "delete_leaves_no_hint" in MUTANTS):
                 self.held.append((n, r.epoch, m, delta))
@@ -162,7 +174,7 @@ class Run:
 
     def hand_over(self, f):
         """Deliver one hint; drop it once its target has it durably."""
-        if not f.hints:
+        if not f.hints or f.is_away:
             return
         seq = self.rnd.choice(sorted(f.hints))
         target, delta, also = f.hints[seq]
@@ -192,7 +204,54 @@ class Run:
         for m in self.replicas:
             self.reps[m].seen = {}
         self.net = [e for e in self.net if e[0] != out and e[3] != out]
-        self.reset = False
+        self.strays = [(t, delta) for n, _, t, delta in self.held if n == out and delta[1] in self.reps[out].durable[0]]
+        self.reset = self.is_isolated = False
+        if "no_hint_wait" not in MUTANTS:
+            self.waits[new.node] = set()
+
+    def has_lone_write(self, n: str) -> bool:
+        """Return whether a hint has a write that no replica but `n` has applied."""
+        dots = {delta[1] for f in self.fallbacks.values() for _, delta, _ in f.durable[0].values()}
+        if self.loses_early:
+            dots = {delta[1] for _, _, _, delta in self.held}
+        return bool((dots & self.reps[n].durable[0]).difference(*(self.reps[m].clock for m in self.replicas if m != n)))
+
+    def report(self, sender: str, receiver: str) -> None:
+        """Send a replica's durable version vector, and whether it waits for hints."""
+        self.reps[receiver].seen[sender] = set(self.reps[sender].durable[0])
+        self.reported_waits.discard((receiver, sender))
+        if sender in self.waits and "hint_wait_not_reported" not in MUTANTS:
+            self.reported_waits.add((receiver, sender))
+
+    def ask_for_hints(self, n: str) -> None:
+        """Let a waiting replica ask the fallbacks, and end its wait if all have answered."""
+        if n not in self.waits:
+            return
+        for name, f in self.fallbacks.items():
+            if f.is_away:
+                has_none = "hint_wait_skips_absent" in MUTANTS
+            else:
+                has_none = not f.hints or "hint_answer_omits_hints" in MUTANTS
+            if has_none:
+                self.waits[n].add(name)
+        if self.waits[n] == set(self.fallbacks):
+            del self.waits[n]
+
+    def receive_stray(self, f: Fallback) -> None:
+        target, delta = self.strays.pop()
+        if "hint_of_former_replica" in MUTANTS:
+            f.store(target, delta)
+
+    def collect(self, n: str) -> None:
+        if n not in self.waits and all(receiver != n for receiver, _ in self.reported_waits):
+            self.reps[n].collect(self.replicas)
+
+    def crash(self, n: str) -> None:
+        self.reps[n].crash()
+        if n in self.waits:
+            self.waits[n] = set()  # the answers are only in memory
+            if "hint_wait_not_stored" in MUTANTS:
+                del self.waits[n]
 
     def step(self, step):
         rnd, replicas, reps = self.rnd, self.replicas, self.reps
@@ -201,7 +260,11 @@ class Run:
         r.hlc += rnd.randint(0, 3)
         f = self.fallbacks[rnd.choice(sorted(self.fallbacks))]
         act = rnd.random()
-        if act < 0.25:
+        if self.reset and self.has_lone_write(n) and rnd.random() < 0.7:
+            self.lose_disk(n)
+            for f in self.fallbacks.values():
+                f.is_away = rnd.random() < 0.7
+        elif act < 0.25:
             self.write(n, step)
         elif act < 0.35 and self.net:  # messages from an earlier run of the sender are lost
             m, delta, epoch, sender = self.net.pop(rnd.randrange(len(self.net)))
@@ -209,26 +272,34 @@ class Run:
                 reps[m].apply(delta)
         elif act < 0.47 and self.held:
             self.release()
+        elif self.is_isolated:
+            r.sync()
         elif act < 0.60:
             self.hand_over(f)
         elif act < 0.72:
             m = rnd.choice([x for x in replicas if x != n])
             reps[m].sync()
             r.join(reps[m].answer(r.clock) or reps[m].full())
-            reps[m].seen[n] = set(r.durable[0])
-        elif act < 0.80:
-            r.collect(replicas)
-        elif act < 0.90:
+            self.report(n, m)
+        elif act < 0.76:
+            self.collect(n)
+        elif act < 0.79:
+            self.ask_for_hints(n)
+        elif act < 0.80 and self.strays:
+            self.receive_stray(f)
+        elif act < 0.88:
             r.sync()
-        elif act < 0.93:
-            r.crash()
-        elif act < 0.96:
+        elif act < 0.89:
+            f.is_away = not f.is_away
+        elif act < 0.92:
+            self.crash(n)
+        elif act < 0.935:
             f.sync()
-        elif act < 0.985:
+        elif act < 0.955:
             f.crash()
         elif act < 0.99:
             self.converge()  # converge and collect tombstones; hints stay queued
-        elif self.reset:
+        elif self.reset and rnd.random() < 0.3:
             self.lose_disk(n)
 
     def anti_entropy(self):
@@ -243,17 +314,22 @@ class Run:
         for p in self.replicas:
             self.reps[p].sync()
         for p in self.replicas:
-            self.reps[p].seen = {q: set(self.reps[q].durable[0]) for q in self.replicas if q != p}
+            self.ask_for_hints(p)
+        for p, q in itertools.permutations(self.replicas, 2):
+            self.report(p, q)
         for p in self.replicas:
-            self.reps[p].collect(self.replicas)
+            self.collect(p)
 
     def heal(self):
+        self.converge()
+        while self.strays:
+            self.receive_stray(self.fallbacks["x"])
         for f in self.fallbacks.values():
             for seq in sorted(f.hints):
                 target, delta, also = f.hints[seq]
                 for m in [target] if target in self.replicas else self.replicas:
                     deliver(self.reps[m], delta, also)
-            f.hints = {}
+            f.hints, f.is_away = {}, False
             f.sync()
         self.converge()
 
@@ -300,14 +376,20 @@ def run(seed):
 
 
 CAUGHT_BY = dict(
-    hint_after_forget=753,
-    hint_acked_unsynced=5,
-    hint_overwrites=5,
-    hint_blind=25,
-    hint_dropped_early=5,
-    hint_lost_on_restart=1059,
-    hint_superseded_drops_dot=28,
-    delete_leaves_no_hint=7,
+    hint_of_former_replica=217,
+    no_hint_wait=5,
+    hint_wait_not_reported=5,
+    hint_wait_not_stored=90,
+    hint_answer_omits_hints=5,
+    hint_wait_skips_absent=5,
+    hint_acked_unsynced=0,
+    hint_overwrites=0,
+    hint_blind=0,
+    hint_dropped_early=0,
+    hint_lost_on_restart=5,
+    hint_superseded_drops_dot=3,
+    delete_leaves_no_hint=0,
+    hint_after_forget=608,
 )
 
 
