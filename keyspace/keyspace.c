@@ -55,6 +55,7 @@ struct keyspace *keyspace_new(const struct options *config, const struct quorum_
     bulk_writes_init(&keyspace->bulk_writes, &keyspace->vnode, &keyspace->fence);
     hints_init(&keyspace->hints, &keyspace->vnode);
     hint_replay_init(&keyspace->hints);
+    hint_query_init(&keyspace->hint_query, &keyspace->hints);
     rounds_init(&keyspace->rounds, &keyspace->vnode, &keyspace->fence);
     coordinator_init(&keyspace->coordinator, &keyspace->rounds, &keyspace->bulk_writes);
     txn_protocol_init(&keyspace->txn, &keyspace->rounds, &keyspace->coordinator);
@@ -103,6 +104,7 @@ void keyspace_free(struct keyspace *keyspace)
     txn_scheduler_release(&keyspace->scheduler);
     txn_protocol_release(&keyspace->txn);
     coordinator_release(&keyspace->coordinator);
+    hint_query_release(&keyspace->hint_query);
     hint_replay_release(&keyspace->hints);
     hints_release(&keyspace->hints);
     bulk_writes_release(&keyspace->bulk_writes);

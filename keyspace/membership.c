@@ -105,6 +105,20 @@ void keyspace_set_removed(struct keyspace *keyspace, uint16_t member, bool is_re
     keyspace->env.members[member].is_gone = is_gone;
 }
 
+void keyspace_set_role(struct keyspace *keyspace, uint16_t member, bool is_router, bool is_leaving)
+{
+    ASSERT(member < keyspace->env.options.members_count);
+    keyspace->env.members[member].is_router = is_router;
+    keyspace->env.members[member].is_leaving = is_leaving;
+}
+
+struct hint_report keyspace_hint_report(const struct keyspace *keyspace)
+{
+    return (struct hint_report){.pending_count = keyspace->hints.count,
+                                .is_nearly_full = hints_are_nearly_full(&keyspace->hints),
+                                .delay = keyspace->hint_query.delay};
+}
+
 void keyspace_set_racks(struct keyspace *keyspace, const char *const *racks)
 {
     placement_set_racks(&keyspace->env, racks);

@@ -11,6 +11,7 @@
 
 #include "quorum/env/conditions.h"
 #include "quorum/env/io.h"
+#include "quorum/hints/hint_report.h"
 #include "quorum/record/transfer_reason.h"
 
 struct replica_sets;
@@ -58,6 +59,11 @@ void keyspace_set_admitted(struct keyspace *keyspace, struct now now, uint16_t m
  * Transactions then no longer wait for it. */
 void keyspace_set_removed(struct keyspace *keyspace, uint16_t member, bool is_removed,
                           bool is_gone);
+/* Record whether a member is a router, which is never asked for its hints, and whether it is
+ * leaving or removed. A node that leaves accepts no further hints. */
+void keyspace_set_role(struct keyspace *keyspace, uint16_t member, bool is_router, bool is_leaving);
+/* Return the state of this node's hints, and of its waits for those of other members. */
+struct hint_report keyspace_hint_report(const struct keyspace *keyspace);
 /* Record the rack, and so the region, of each member. `racks` has an entry for every member and is
  * not retained. Until the first call, all members are in one region. */
 void keyspace_set_racks(struct keyspace *keyspace, const char *const *racks);

@@ -22,6 +22,7 @@
 #include "quorum/env/env.h"
 #include "quorum/gc/flush_sweep.h"
 #include "quorum/gc/sweep.h"
+#include "quorum/hints/hint_query.h"
 #include "quorum/hints/hint_store.h"
 #include "quorum/replica/bulk_write.h"
 #include "quorum/replica/epoch_fence.h"
@@ -48,6 +49,7 @@ struct keyspace {
     struct replica replica;
     struct bulk_writes bulk_writes;
     struct hints hints;
+    struct hint_query hint_query;
     struct rounds rounds;
     struct coordinator coordinator;
     struct txn_protocol txn;

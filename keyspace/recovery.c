@@ -9,6 +9,7 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/hint_wait.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -101,6 +102,18 @@ enum err keyspace_recover_handoff(struct keyspace *keyspace, uint16_t index, str
     return handoff_state_recover(&keyspace->vnode.vnodes, index, value);
 }
 
+void keyspace_recover_hint_wait(struct keyspace *keyspace, uint16_t partition, struct bytes value)
+{
+    ASSERT(!keyspace->env.serving);
+    hint_wait_recover(&keyspace->vnode.vnodes, partition, value);
+}
+
+void keyspace_recover_void_hints(struct keyspace *keyspace, struct bytes value)
+{
+    ASSERT(!keyspace->env.serving);
+    hints_recover_void(&keyspace->hints, value);
+}
+
 enum err keyspace_recover_votes(struct keyspace *keyspace, uint64_t number, struct bytes value)
 {
     ASSERT(!keyspace->env.serving);
@@ -175,6 +188,7 @@ void keyspace_set_identity(struct keyspace *keyspace, uint64_t actor, uint64_t h
 void keyspace_on_data_loss(struct keyspace *keyspace, struct now now, uint32_t epoch)
 {
     env_enter(&keyspace->env, now);
+    hints_on_data_loss(&keyspace->hints, epoch);
     data_loss_begin(&keyspace->transfers, epoch, false /* is_unsynced */);
     env_leave(&keyspace->env);
 }

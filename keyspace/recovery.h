@@ -101,3 +101,7 @@ MUST_CHECK enum err keyspace_recover_range_tombstone(struct keyspace *keyspace, 
 /* Restore a cursor from a meta record whose name is HOLD_RECORD_PREFIX and `key`. A
  * malformed one is ignored. */
 void keyspace_recover_hold(struct keyspace *keyspace, struct bytes key, struct bytes value);
+/* Restore the meta record "w" + partition: vnode/hint_wait.h. */
+void keyspace_recover_hint_wait(struct keyspace *keyspace, uint16_t partition, struct bytes value);
+/* Restore the meta record QUORUM_VOID_HINTS_RECORD: hints/hint_store.h. */
+void keyspace_recover_void_hints(struct keyspace *keyspace, struct bytes value);

@@ -120,6 +120,8 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
                            "a record of the last commit");
     } else if (kind == 'q') {
         keyspace_recover_due(keyspace, number, value);
+    } else if (kind == 'w') {
+        keyspace_recover_hint_wait(keyspace, number, value);
     } else if (kind == 'e') {
         require_record(node, keyspace_recover_store_epoch(keyspace, number, value),
                        "the store epoch of member", number);
@@ -197,6 +199,8 @@ static void load_by_prefix(struct node *node, struct bytes name, struct bytes va
             node,
             keyspace_recover_pins(keyspace, (struct bytes){name.data + 4, name.size - 4}, value),
             "the pinned dots of a partition");
+    } else if (is_named(name, QUORUM_VOID_HINTS_RECORD)) {
+        keyspace_recover_void_hints(keyspace, value);
     } else if (addresses_is_record(name)) {
         addresses_load(&node->addresses, name, value);
     } else if (name.size == 9 && name.data[0] == 't') {

@@ -27,6 +27,12 @@ void member_health_release(struct member_health *health)
     mem_free(health->lasting.unreached);
 }
 
+static bool hint_reports_equal(const struct hint_report *a, const struct hint_report *b)
+{
+    return a->pending_count == b->pending_count && a->is_nearly_full == b->is_nearly_full &&
+           memcmp(&a->delay, &b->delay, sizeof(a->delay)) == 0;
+}
+
 /* Make `stored` a copy of `report`. Return true if that changes it. */
 static bool store(struct health_report *stored, struct health_report report)
 {
@@ -36,6 +42,7 @@ static bool store(struct health_report *stored, struct health_report report)
         stored->disk_is_too_slow == report.disk_is_too_slow &&
         stored->disk_hangs == report.disk_hangs && stored->symptoms == report.symptoms &&
         stored->has_corrupt_file == report.has_corrupt_file &&
+        hint_reports_equal(&stored->hints, &report.hints) &&
         memcmp(&stored->clients, &report.clients, sizeof(report.clients)) == 0 &&
         stored->unreached_count == report.unreached_count &&
         (size == 0 || memcmp(stored->unreached, report.unreached, size) == 0)) {
@@ -305,6 +312,8 @@ bool member_health_update(struct member_health *health)
     own.symptoms = lasting.symptoms = health->symptoms;
     own.has_corrupt_file = lasting.has_corrupt_file =
         keyspace_has_corrupt_file(health->env->keyspace);
+    own.hints = lasting.hints = keyspace_hint_report(health->env->keyspace);
+    lasting.hints.pending_count = own.hints.pending_count > 0; /* A new count alone is no news. */
     for (uint16_t i = 0; i < health->members->count; i++) {
         if (link_is_up(health->links, i) || !is_other_member(health, i) ||
             MUTANT(cut_link_not_reported)) {
@@ -334,6 +343,7 @@ struct control_health member_health_report_to(const struct member_health *health
     const struct health_report *report =
         is_partner(health, member) ? &health->reports[health->members->self] : &health->lasting;
     const struct heard_list *heard = &health->heard[health->members->self];
+    const struct hint_report *hints = &health->reports[health->members->self].hints;
     uint16_t *unreached = ARENA_ARRAY(&health->env->step, uint16_t, report->unreached_count);
     uint32_t count = 0;
 
@@ -353,10 +363,28 @@ struct control_health member_health_report_to(const struct member_health *health
                                    .gives_up_clients = report->clients.gives_up_clients,
                                    .disk_responds = report->disk_is_too_slow && !report->disk_hangs,
                                    .symptoms = report->symptoms,
+                                   .hints_count = hints->pending_count,
+                                   .hints_are_nearly_full = hints->is_nearly_full,
+                                   .hints_awaited = hints->delay.members,
+                                   .hints_awaited_count = hints->delay.count,
                                    .unreached = unreached,
                                    .unreached_count = count,
                                    .heard = heard->members,
                                    .heard_count = heard->count};
+}
+
+static struct hint_report hints_of(const struct control_health *report, uint16_t members_count)
+{
+    struct hint_report hints = {.pending_count = report->hints_count,
+                                .is_nearly_full = report->hints_are_nearly_full};
+
+    for (uint32_t i = 0; i < report->hints_awaited_count; i++) {
+        if (report->hints_awaited[i] < members_count &&
+            hints.delay.count < HINT_DELAY_MEMBERS_MAX) {
+            hints.delay.members[hints.delay.count++] = report->hints_awaited[i];
+        }
+    }
+    return hints;
 }
 
 void member_health_on_report(struct member_health *health, uint16_t member,
@@ -371,6 +399,7 @@ void member_health_on_report(struct member_health *health, uint16_t member,
         checked.disk_is_too_slow = report->disk_hangs;
         checked.disk_hangs = report->disk_hangs && !report->disk_responds;
         checked.symptoms = report->symptoms;
+        checked.hints = hints_of(report, members->count);
         checked.has_corrupt_file = report->has_corrupt_file;
         checked.clients = (struct client_state){.is_at_max_clients = report->is_at_max_clients,
                                                 .stops_soon = report->stops_soon,
@@ -433,6 +462,7 @@ void member_health_describe(const struct member_health *health, uint16_t member,
     out->heard_count = health->heard[member].count;
     out->reports_all = is_partner(health, member);
     out->has_corrupt_file = report->has_corrupt_file;
+    out->hints = report->hints;
     out->unreached = report->unreached;
     out->unreached_count = report->unreached_count;
     if (member == health->members->self) { /* A single node has no tick, and so no report. */

@@ -61,6 +61,7 @@ struct member_health {
         bool is_known, disk_is_slow, disk_is_too_slow, disk_hangs, has_corrupt_file;
         uint32_t symptoms;
         struct client_state clients;
+        struct hint_report hints;
         uint16_t unreached_count;
         uint16_t *unreached;              /* Owned. */
     } reports[CONFIGURATION_MEMBERS_MAX]; /* This node's own entry is what its partners get. */

@@ -25,6 +25,7 @@ struct progress_tracker {
     struct buf own_reports;                     /* An array of struct control_report. */
     /* Owned: the bitmap of each member for struct change_facts, which is usually empty. */
     struct bytes cleanups[CONFIGURATION_MEMBERS_MAX];
+    bool may_have_hints[CONFIGURATION_MEMBERS_MAX]; /* For struct change_facts. */
     /* When each member's incoming transfers should end. 0: it has none; UINT64_MAX: unknown. */
     uint64_t ends_ns[CONFIGURATION_MEMBERS_MAX];
     uint64_t recount_ns;   /* When the partitions that will move here are next counted. */
@@ -59,6 +60,8 @@ bool progress_is_reporting(const struct progress_tracker *progress);
 void progress_on_cleanups(struct progress_tracker *progress, uint16_t member, struct bytes bitmap);
 /* Return that bitmap for this node. It is valid until the next tick. */
 struct bytes progress_own_cleanups(const struct progress_tracker *progress);
+/* Record whether a member stores hints or still accepts them, so that it must not leave yet. */
+void progress_on_hints(struct progress_tracker *progress, uint16_t member, bool may_have_hints);
 /* Record whether this node's last plan has left out moves for lack of disk space. If so, they are
  * considered again periodically, even after the change has ended. */
 void progress_on_planned(struct progress_tracker *progress, bool lacks_space);

@@ -66,7 +66,11 @@ STRUCT(control_health, true,
     FIELD_NUMBER(7, uint32_t, symptoms)  /* See redis/session/symptoms.h. */
     FIELD_NUMBER(10, bool, is_at_max_clients)
     FIELD_NUMBER(11, bool, stops_soon)       /* It has announced its stop. */
-    FIELD_NUMBER(12, bool, gives_up_clients) /* It has done so, and others can take its clients. */)
+    FIELD_NUMBER(12, bool, gives_up_clients) /* It has done so, and others can take its clients. */
+    /* From version 3.0: see quorum/hints/hint_report.h. */
+    FIELD_NUMBER(20, uint64_t, hints_count)
+    FIELD_NUMBER(21, bool, hints_are_nearly_full)
+    FIELD_NUMBERS(22, uint16_t, hints_awaited, .max = CONFIGURATION_MEMBERS_MAX))
 
 /* A member has done its part in the move of one partition. */
 STRUCT(control_report, true,
@@ -84,7 +88,8 @@ STRUCT(control_progress, true,
     /* The estimated seconds until its incoming transfers end; 2^32 - 1: unknown. */
     FIELD_NUMBER(4, uint64_t, transfer_eta_s)
     /* The partitions whose former copies it is deleting, as in struct change_facts. */
-    FIELD_BYTES(5, cleanups, .max = SLOTS_COUNT / 8))
+    FIELD_BYTES(5, cleanups, .max = SLOTS_COUNT / 8)
+    FIELD_NUMBER(6, bool, may_have_hints) /* It stores hints, or still accepts them. */)
 
 /* A process that was seen alive in the last 1.5 seconds. */
 STRUCT(control_run, true,

@@ -25,6 +25,7 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/hint_wait.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/readiness.h"
@@ -134,12 +135,18 @@ void anti_entropy_release(struct anti_entropy *anti_entropy)
     mem_free(anti_entropy->pulls);
 }
 
-/* Return the digest of a report: the dot set, the epoch, and whether the vnode is catching up. */
-static uint64_t digest_of(const struct dotset *vector, uint64_t epoch, bool excluded, bool behind)
-{
-    uint64_t digest = dotset_digest(vector) ^ (excluded ? 0x73796e63696e6721U : 0);
+/* What a report says of a vnode, besides its dot set. */
+struct reported_state {
+    bool is_excluded, is_behind, awaits_hints;
+};
 
-    digest ^= behind ? 0x626568696e642121U : 0;
+/* Return the digest of a report. */
+static uint64_t digest_of(const struct dotset *vector, uint64_t epoch, struct reported_state state)
+{
+    uint64_t digest = dotset_digest(vector) ^ (state.is_excluded ? 0x73796e63696e6721U : 0);
+
+    digest ^= state.is_behind ? 0x626568696e642121U : 0;
+    digest ^= state.awaits_hints ? 0x68696e7473212121U : 0;
     digest ^= (epoch - 1) * 0x9e3779b97f4a7c15U;
 
     return digest;
@@ -168,13 +175,14 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
             continue;
         }
         const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
-        bool excluded = mask_has(partition->peers_excluded, (unsigned)theirs);
-        bool behind = mask_has(partition->peers_behind, (unsigned)theirs);
+        const struct reported_state state = {
+            .is_excluded = mask_has(partition->peers_excluded, (unsigned)theirs),
+            .is_behind = mask_has(partition->peers_behind, (unsigned)theirs),
+            .awaits_hints = mask_has(partition->peers_awaiting_hints, (unsigned)theirs)};
         /* There is no valid report. */
-        uint64_t digest =
-            partition->report_valid[theirs]
-                ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, excluded, behind)
-                : 0;
+        uint64_t digest = partition->report_valid[theirs] ? digest_of(&partition->reports[theirs],
+                                                                      env->replicas[p].epoch, state)
+                                                          : 0;
         digests[message.report.digests_count++] = (struct message_report_digest){p, digest};
         env->stats.anti_entropy_digests_sent++;
     }
@@ -199,10 +207,12 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
         struct vnode *partition = &anti_entropy->vnodes->partitions[p];
         uint64_t believed = message->report.digests[i].digest;
         bool delivered = anti_entropy->vnodes->round - partition->sent_round[theirs] > 1;
+        const struct reported_state state = {
+            .is_excluded = vnode_is_excluded(anti_entropy->vnodes, p),
+            .is_behind = vnode_is_behind(anti_entropy->vnodes, p),
+            .awaits_hints = hint_wait_is_running(anti_entropy->vnodes, p)};
         if (delivered && partition->sent_version[theirs] == partition->vector_version &&
-            digest_of(&partition->vector, env->replicas[p].epoch,
-                      vnode_is_excluded(anti_entropy->vnodes, p),
-                      vnode_is_behind(anti_entropy->vnodes, p)) != believed) {
+            digest_of(&partition->vector, env->replicas[p].epoch, state) != believed) {
             env->stats.anti_entropy_digest_mismatches++;
             vnode_report_again(partition, (unsigned)theirs);
         }
@@ -274,6 +284,7 @@ static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
     message->report.vectors_count = 0;
     message->report.catching_up_count = 0;
     message->report.gaps_count = 0;
+    message->report.awaiting_hints_count = 0;
 }
 
 /* Return the entry with which a report lists a vnode that is catching up. */
@@ -317,8 +328,10 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
         ARENA_ARRAY(&env->step, struct message_catching_up, VECTORS_PER_MESSAGE);
     struct message_gap *unreadable =
         ARENA_ARRAY(&env->step, struct message_gap, VECTORS_PER_MESSAGE);
+    uint16_t *awaiting_hints = ARENA_ARRAY(&env->step, uint16_t, VECTORS_PER_MESSAGE);
 
     ASSERT(member != env->options.self);
+    message.report.awaiting_hints = awaiting_hints;
     message.report.catching_up = catching_up;
     message.report.gaps = unreadable;
 
@@ -348,6 +361,9 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
         }
         if (health_has_unreadable_range(anti_entropy->health, p)) {
             unreadable[message.report.gaps_count++] = (struct message_gap){p};
+        }
+        if (hint_wait_is_running(anti_entropy->vnodes, p)) {
+            awaiting_hints[message.report.awaiting_hints_count++] = p;
         }
         env->stats.anti_entropy_vectors_sent++;
     }
@@ -387,11 +403,22 @@ static void apply_unreadable_ranges(struct anti_entropy *anti_entropy, uint16_t 
     }
 }
 
-/* Record one dot set of a report that was sent in `epoch`. */
-static void take_vector(struct anti_entropy *anti_entropy, uint16_t from, uint64_t epoch,
-                        const struct message_vector *reported)
+static bool awaits_hints(const struct message_report *report, uint16_t partition)
+{
+    for (uint32_t i = 0; i < report->awaiting_hints_count; i++) {
+        if (report->awaiting_hints[i] == partition) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Record one dot set of a report. */
+static void take_vector(struct anti_entropy *anti_entropy, uint16_t from,
+                        const struct message *message, const struct message_vector *reported)
 {
     struct env *env = anti_entropy->env;
+    uint64_t epoch = message->epoch;
     uint16_t partition = reported->partition;
 
     if (partition >= env->options.partitions_count) {
@@ -402,6 +429,8 @@ static void take_vector(struct anti_entropy *anti_entropy, uint16_t from, uint64
         report_newer_epoch(env, from, partition, epoch);
         /* A report is valid for one epoch only. */
     } else if (epoch == env->replicas[partition].epoch && replica >= 0) {
+        vnode_set_peer_awaits_hints(&anti_entropy->vnodes->partitions[partition], (unsigned)replica,
+                                    awaits_hints(&message->report, partition));
         health_note_peer_unreadable_range(anti_entropy->health, partition, from, false);
         /* Check against the previous report first: under load, the new one is always ahead. */
         readiness_update(anti_entropy->readiness, partition);
@@ -429,7 +458,7 @@ static void take_packed(struct anti_entropy *anti_entropy, uint16_t from,
             break;
         }
         reported.partition = (uint16_t)partition;
-        take_vector(anti_entropy, from, message->epoch, &reported);
+        take_vector(anti_entropy, from, message, &reported);
     }
     dotset_release(&reported.vector);
 }
@@ -438,7 +467,7 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
                             const struct message *message)
 {
     for (uint32_t i = 0; i < message->report.vectors_count; i++) {
-        take_vector(anti_entropy, from, message->epoch, &message->report.vectors[i]);
+        take_vector(anti_entropy, from, message, &message->report.vectors[i]);
     }
     take_packed(anti_entropy, from, message);
     apply_catching_up(anti_entropy, from, message);

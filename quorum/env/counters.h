@@ -263,7 +263,8 @@
     STORED(hints_merged, COUNTER, HINTS, "event=merged", \
         "Hints merged into a later hint for the same key.") \
     STORED(hints_rejected, COUNTER, HINTS, "event=rejected", "Hints rejected.") \
-    STORED(hints_corrupt, COUNTER, HINTS, "event=corrupt", "Hints found corrupt.") \
+    STORED(hints_corrupt, COUNTER, HINTS, "event=corrupt", \
+        "Hints found corrupt, or on an outdated disk.") \
     SAMPLED(hints_pending, keyspace->hints.count, GAUGE, HINTS, "ringfort_hints_pending", \
         "Hints that are stored here and not yet delivered: those stored or recovered, less " \
         "those delivered, merged or corrupt.") \

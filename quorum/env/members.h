@@ -22,6 +22,8 @@ struct member {
     uint32_t store_epoch;  /* The highest one learned from any node: transfer/store_epoch.h. */
     bool is_removed;       /* The operator has given up the member's data. */
     bool is_gone;          /* The member has left, and its connections are refused. */
+    bool is_router;        /* The member stores nothing, and never has. */
+    bool is_leaving;       /* The member is leaving or removed, and so no fallback. */
     bool shares_partition; /* The member and this node are replicas of a common partition. */
     bool is_remote;        /* The member is in another region than this node. */
     bool shares_rack;      /* This node has a rack, and the member is in it. */

@@ -24,8 +24,8 @@ enum {
 /* A hint that was sent and not yet acknowledged. */
 struct hint_sent {
     struct pending_request request;
-    uint16_t target, to;
-    uint64_t sequence, size;
+    struct hint_place place;
+    uint16_t to;
 };
 
 static void deliver(struct hints *hints);
@@ -121,7 +121,7 @@ static void on_response(struct pending_request *request, uint16_t from,
 {
     struct hints *hints = request->context;
     struct hint_sent *sent = CONTAINER_OF(request, struct hint_sent, request);
-    struct hint_target *target = &hints->targets[sent->target];
+    struct hint_target *target = &hints->targets[sent->place.target];
     unsigned i = 0;
 
     while (i < target->sent_count && target->window[i] != sent) {
@@ -132,7 +132,7 @@ static void on_response(struct pending_request *request, uint16_t from,
     }
     target->window[i] = target->window[--target->sent_count];
     if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
-        hint_drop(hints, sent->target, sent->sequence, sent->size, HINT_DELIVERED);
+        hint_drop(hints, sent->place, HINT_DELIVERED);
     } else {
         target->retry_at_ns = hints->env->now.ns + RETRY_MS * NS_PER_MS;
     }
@@ -146,7 +146,8 @@ static void on_transit(struct pending_request *request, enum transit_cause cause
     const struct hint_sent *sent = CONTAINER_OF(request, struct hint_sent, request);
 
     (void)cause;
-    hints->targets[sent->target].window_end_ns = hints->env->now.ns + WINDOW_TIMEOUT_MS * NS_PER_MS;
+    hints->targets[sent->place.target].window_end_ns =
+        hints->env->now.ns + WINDOW_TIMEOUT_MS * NS_PER_MS;
 }
 
 static const struct pending_kind DELIVERY = {
@@ -165,14 +166,14 @@ static struct hint_sent *window_add(struct hints *hints, const struct hint *hint
     struct hint_sent *sent = NULL;
 
     for (unsigned i = 0; i < HINT_WINDOW && sent == NULL; i++) {
-        if (stale[i] != NULL && stale[i]->sequence == hint->sequence) {
+        if (stale[i] != NULL && stale[i]->place.sequence == hint->sequence) {
             sent = stale[i];
             stale[i] = NULL;
         }
     }
     if (sent == NULL) {
         sent = mem_alloc(sizeof(*sent));
-        *sent = (struct hint_sent){.target = hint->target, .sequence = hint->sequence};
+        *sent = (struct hint_sent){0};
         pending_add(hints->env, &sent->request, &DELIVERY, hints, UINT64_MAX);
     }
     ASSERT(target->sent_count < HINT_WINDOW);
@@ -228,7 +229,7 @@ static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t siz
     hints->tokens -= (int64_t)size;
     struct hint_sent *sent = window_add(hints, hint, stale);
     sent->to = to;
-    sent->size = size;
+    sent->place = (struct hint_place){hint->target, write.partition, hint->sequence, size};
     write.request = sent->request.id;
     send_message(env, to, &write);
     return true;
@@ -264,12 +265,20 @@ static void window_send(struct hints *hints, struct hint_target *target,
             group_commit_put(hints->commit, QUORUM_FAMILY_HINT, entries[i].key, NULL);
             continue;
         }
+        struct hint_place place = {.target = (uint16_t)(target - hints->targets),
+                                   .sequence = be64_at(entries[i].key.data + 2),
+                                   .size = size};
         if (err != OK) {
             env_log(env, LOG_ERROR,
                     "dropped an unreadable hint: %s; anti-entropy will deliver the write",
                     err_text(err));
-            hint_drop(hints, (uint16_t)(target - hints->targets), be64_at(entries[i].key.data + 2),
-                      size, HINT_CORRUPT);
+            hint_drop(hints, place, HINT_CORRUPT);
+            continue;
+        }
+        if (hint.sequence < hints->valid_from) {
+            place.partition = partition_of_key(env, hint.key);
+            target->cursor = hint.sequence + 1; /* A scan may find it until the batch is written. */
+            hint_drop(hints, place, HINT_VOID);
             continue;
         }
         target->oldest_ms = MIN(target->oldest_ms, hint.stored_ms);

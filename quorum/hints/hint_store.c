@@ -3,15 +3,24 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/hints/hint_report.h"
+#include "quorum/record/meta.h"
 #include "quorum/replica/ack.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/layer.h"
 
-enum { HINT_FORMAT = 1 };
+enum {
+    HINT_FORMAT = 1,
+    SPARE_DIVISOR = 4, /* Of hint-bytes-max. */
+    /* A replica needs a round to report a delivered hint, and another one to compare the report. */
+    SETTLING_ROUNDS = 3,
+    SEQUENCE_BITS = 40, /* A store uses fewer sequences than that in one store epoch. */
+};
 
 /* What is needed to merge a stored hint into a later one without reading it. */
 struct hint_note {
@@ -196,6 +205,8 @@ void hints_init(struct hints *hints, struct vnode_layer *layer)
     for (unsigned i = 0; i < hints->env->options.members_count; i++) {
         list_init(&hints->targets[i].notes);
     }
+    hints->partitions =
+        mem_alloc_zero(hints->env->options.partitions_count, sizeof(struct hint_partition));
     map_init(&hints->notes);
     buf_init(&hints->corrupt, SIZE_MAX);
 }
@@ -229,6 +240,7 @@ void hints_release(struct hints *hints)
     ASSERT(hints->notes_count == 0);
     map_release(&hints->notes);
     buf_release(&hints->corrupt);
+    mem_free(hints->partitions);
     mem_free(hints->targets);
 }
 
@@ -245,21 +257,33 @@ static void hint_count(struct hints *hints, const struct hint *hint, uint64_t si
         timer_set_by(hints->env->background, &hints->timer, hints->env->now.ns);
     }
     target->bytes += size;
+    hints->partitions[partition_of_key(hints->env, hint->key)].count++;
     hints->count++;
     hints->bytes += size;
     hints->next = MAX(hints->next, hint->sequence + 1);
 }
 
-void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t size,
-               enum hint_end end)
+static void uncount_in_partition(struct hints *hints, uint16_t index)
+{
+    const struct env *env = hints->env;
+    struct hint_partition *partition = &hints->partitions[index];
+    bool is_spread = replica_list_spans_regions(&env->replicas[index]);
+    uint64_t rounds = SETTLING_ROUNDS + (is_spread ? VNODE_REMOTE_REPORT_ROUNDS : 0);
+
+    partition->count -= partition->count > 0;
+    partition->settled_ns =
+        env->now.ns + rounds * env->config->anti_entropy_interval_ms * NS_PER_MS;
+}
+
+void hint_drop(struct hints *hints, struct hint_place place, enum hint_end end)
 {
     struct env *env = hints->env;
-    struct hint_target *target = &hints->targets[index];
+    struct hint_target *target = &hints->targets[place.target];
     uint8_t key[HINT_KEY_SIZE];
 
     ASSERT(hints->count >= target->count);
     /* A scan can return a record that differs from the one that was counted. */
-    size = target->count > 1 ? MIN(size, target->bytes) : target->bytes;
+    uint64_t size = target->count > 1 ? MIN(place.size, target->bytes) : target->bytes;
     hints->count -= target->count > 0;
     target->count -= target->count > 0;
     target->bytes -= size;
@@ -267,9 +291,59 @@ void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t 
     hints->full = false;
     env->stats.hints_delivered += end == HINT_DELIVERED;
     env->stats.hints_merged += end == HINT_JOINED;
-    env->stats.hints_corrupt += end == HINT_CORRUPT;
-    hint_key(index, sequence, key);
+    env->stats.hints_corrupt += end == HINT_CORRUPT || end == HINT_VOID;
+    if (end == HINT_CORRUPT) {
+        hints->has_miscounted = true;
+    } else {
+        uncount_in_partition(hints, place.partition);
+    }
+    if (hints->count == 0 && hints->has_miscounted) {
+        hints->has_miscounted = false;
+        for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+            hints->partitions[p].count = 0;
+        }
+    }
+    hint_key(place.target, place.sequence, key);
     group_commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)}, NULL);
+}
+
+bool hints_concern(const struct hints *hints, uint16_t partition)
+{
+    return hints->partitions[partition].count > 0 ||
+           (hints->env->now.ns < hints->partitions[partition].settled_ns &&
+            !MUTANT(hint_answer_too_soon));
+}
+
+bool hints_are_nearly_full(const struct hints *hints)
+{
+    return hints->bytes * 100 >= hints->env->config->hint_bytes_max * HINT_WARNING_PERCENT;
+}
+
+static void set_valid_from(struct hints *hints, uint64_t sequence)
+{
+    hints->valid_from = sequence;
+    hints->next = MAX(hints->next, sequence);
+}
+
+/* The hints may not be loaded yet, so the first valid sequence follows from the store epoch. */
+void hints_on_data_loss(struct hints *hints, uint32_t epoch)
+{
+    const struct env *env = hints->env;
+    uint8_t value[8];
+
+    if (epoch - 1 > env->members[env->options.self].store_epoch && !MUTANT(stale_hints_delivered)) {
+        set_valid_from(hints, (uint64_t)epoch << SEQUENCE_BITS);
+        be64_set(value, hints->valid_from);
+        group_commit_set_meta(hints->commit, BYTES_LITERAL(QUORUM_VOID_HINTS_RECORD),
+                              (struct bytes){value, sizeof(value)});
+    }
+}
+
+void hints_recover_void(struct hints *hints, struct bytes value)
+{
+    if (value.size == 8) {
+        set_valid_from(hints, be64_at(value.data));
+    }
 }
 
 void hint_recover(struct hints *hints, struct bytes key, struct bytes value)
@@ -372,13 +446,18 @@ static struct hint_note *hint_merge(struct hints *hints, struct hint *hint, uint
     return note;
 }
 
-/* Return true if `size` more bytes fit into hint-bytes-max. Log the first failure. */
-static bool hint_fits(struct hints *hints, uint64_t size)
+/* Return 0 if there is room for `size` more bytes, or else the refusal. Log the first refusal of a
+ * hint that a quorum needs. */
+static enum refuse_reason check_room(struct hints *hints, uint64_t size, bool is_spare)
 {
     struct env *env = hints->env;
 
+    if (is_spare && size > 0 && hints->bytes + size > env->config->hint_bytes_max / SPARE_DIVISOR &&
+        !MUTANT(spare_hints_fill_store)) {
+        return REFUSE_SPARE;
+    }
     if (hints->bytes + size <= env->config->hint_bytes_max) {
-        return true;
+        return 0;
     }
     env->stats.hints_rejected++;
     if (!hints->full) {
@@ -388,10 +467,11 @@ static bool hint_fits(struct hints *hints, uint64_t size)
                 "hints, and anti-entropy will deliver the missed writes",
                 (unsigned long long)hints->bytes, (unsigned long long)env->config->hint_bytes_max);
     }
-    return false;
+    return REFUSE_BUSY;
 }
 
-static bool hint_store(struct hints *hints, struct hint *hint)
+/* Store a hint and return 0, or return the refusal. */
+static enum refuse_reason hint_store(struct hints *hints, struct hint *hint, bool is_spare)
 {
     struct env *env = hints->env;
     uint16_t partition = partition_of_key(env, hint->key);
@@ -403,14 +483,16 @@ static bool hint_store(struct hints *hints, struct hint *hint)
     buf_init(&value, SIZE_MAX);
     hint_encode(hint, &value);
     uint64_t size = sizeof(key) + value.size, freed = note != NULL ? note->size : 0;
-    bool fits = hint_fits(hints, size > freed ? size - freed : 0);
-    if (fits) {
+    enum refuse_reason refusal = check_room(hints, size > freed ? size - freed : 0, is_spare);
+    if (refusal == 0) {
         struct bytes record = buf_bytes(&value);
         hint_key(hint->target, hint->sequence, key);
         group_commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)},
                          &record);
         if (note != NULL) {
-            hint_drop(hints, note->target, note->sequence, note->size, HINT_JOINED);
+            hint_drop(hints,
+                      (struct hint_place){note->target, partition, note->sequence, note->size},
+                      HINT_JOINED);
             note_remove(hints, note);
         }
         env->stats.hints_stored++;
@@ -418,7 +500,19 @@ static bool hint_store(struct hints *hints, struct hint *hint)
         note_add(hints, hint, size);
     }
     buf_release(&value);
-    return fits;
+    return refusal;
+}
+
+/* A former replica may send hints only while it is listed as leaving: see hint_query.h. A node that
+ * leaves must get rid of its hints, and takes no new ones. */
+static bool is_fallback_for(const struct env *env, uint16_t from, const struct message *message)
+{
+    uint16_t partition = message->partition, self = env->options.self;
+    bool is_coordinator = replica_index(env, partition, from) >= 0 ||
+                          replica_sets_is_leaving(&env->replica_sets[partition], from);
+
+    return is_coordinator && replica_index(env, partition, message->hint.target) >= 0 &&
+           replica_index(env, partition, self) < 0 && !env->members[self].is_leaving;
 }
 
 void hint_on_message(struct hints *hints, uint16_t from, const struct message *message)
@@ -438,8 +532,7 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
 
     ASSERT(message->type == MESSAGE_HINT);
     ASSERT(message->hint.versions_count == 1);
-    if (replica_index(env, message->partition, env->options.self) >= 0 ||
-        replica_index(env, message->partition, hint.target) < 0) {
+    if (!is_fallback_for(env, from, message)) {
         send_refusal(env, from, message, REFUSE_NOT_REPLICA);
         return;
     }
@@ -449,8 +542,13 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
         send_refusal(env, from, message, REFUSE_DISK_FULL);
         return;
     }
-    if (!kept && (env->write_stall == WRITE_STALL_STOPPED || !hint_store(hints, &hint))) {
+    if (!kept && env->write_stall == WRITE_STALL_STOPPED) {
         send_refusal(env, from, message, REFUSE_BUSY);
+        return;
+    }
+    enum refuse_reason refusal = kept ? 0 : hint_store(hints, &hint, message->hint.is_spare);
+    if (refusal != 0) {
+        send_refusal(env, from, message, refusal);
         return;
     }
     uint64_t sequence = group_commit_newest(hints->commit);

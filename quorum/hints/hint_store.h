@@ -9,6 +9,15 @@
  * both replaced, and the earlier dot in `joined`, so the target's dot set gets no gap. Hints are
  * merged only while their target is down, so a hint in flight never changes.
  *
+ * A hint is *spare* if its write expects to have a quorum without it. Anti-entropy delivers such a
+ * write anyway, so spare hints may fill only a quarter of hint-bytes-max. The rest is kept for the
+ * hints that a quorum needs. A stored hint is never dropped to make room, because even a spare one
+ * may have been counted in place of a slow replica.
+ *
+ * The hints of a stale store (transfer/data_loss.h) are *void*, and are dropped instead of being
+ * delivered. The node has run with another store in between, and may have answered that it has no
+ * hints (hint_query.h). The meta record QUORUM_VOID_HINTS_RECORD has the first valid sequence u64.
+ *
  *     key:   target u16 | sequence u64
  *     value: format u8 = 1 | checksum u64 | time stored, Unix ms i64 | key length varint | key
  *            | version (record/object.h) | replaced dots | joined dots | beside dots, if any
@@ -49,8 +58,15 @@ struct hint {
     uint32_t beside_count;
 };
 
+/* What is needed to delete a stored hint. */
+struct hint_place {
+    uint16_t target, partition; /* The partition of a corrupt hint is unknown. */
+    uint64_t sequence;
+    uint64_t size; /* Of its key and value. */
+};
+
 /* Why a hint is deleted. */
-enum hint_end { HINT_DELIVERED, HINT_JOINED, HINT_CORRUPT };
+enum hint_end { HINT_DELIVERED, HINT_JOINED, HINT_CORRUPT, HINT_VOID };
 
 enum { HINT_WINDOW = 64, HINT_NOTES_MAX = 16384 };
 
@@ -70,22 +86,31 @@ struct hint_target {
     unsigned stale_count; /* Or they were abandoned, and keep their ids for the next window. */
 };
 
+/* The hints of one partition. */
+struct hint_partition {
+    uint64_t count;      /* After a hint was found corrupt, it is too high until none is pending. */
+    uint64_t settled_ns; /* By then, the replicas have told each other of the last delivered one. */
+};
+
 /* The hints that this node stores for other members. */
 struct hints {
     struct env *env;
     struct group_commit *commit;
     struct vnodes *vnodes;
 
-    uint64_t next; /* The sequence of the next hint. */
+    uint64_t next;       /* The sequence of the next hint. */
+    uint64_t valid_from; /* Hints with lower sequences are void. */
     uint64_t bytes, count;
-    struct hint_target *targets; /* By member. */
-    struct map notes;            /* The hints that can be merged, by target, partition and dot. */
+    struct hint_partition *partitions; /* By partition. */
+    struct hint_target *targets;       /* By member. */
+    struct map notes; /* The hints that can be merged, by target, partition and dot. */
     unsigned notes_count;
     int64_t tokens; /* The bytes that may be sent now; negative after a burst. */
     uint64_t tokens_at_ns;
-    struct timer timer; /* Runs the delivery: hint_replay.h. */
-    bool full;          /* The size limit has been logged. */
-    struct buf corrupt; /* Corrupt hints found in recovery: length u32 and key each. */
+    struct timer timer;  /* Runs the delivery: hint_replay.h. */
+    bool full;           /* The size limit has been logged. */
+    bool has_miscounted; /* The count of some partition is too high. */
+    struct buf corrupt;  /* Corrupt hints found in recovery: length u32 and key each. */
     uint64_t scan_next;
 };
 
@@ -104,12 +129,22 @@ MUST_CHECK enum err hint_decode(struct bytes key, struct bytes value, struct are
 /* Grow the table of targets to `count` members. The call must precede members_grow. */
 void hints_set_members(struct hints *hints, uint16_t count);
 /* Store the write of a MESSAGE_HINT, and acknowledge it once it is durable. Refuse it if this node
- * is a replica or the target is not (REFUSE_NOT_REPLICA), the disk is full (REFUSE_DISK_FULL), or
- * the value is large or exceeds hint-bytes-max (REFUSE_BUSY). */
+ * is a replica or is leaving, or if the target or the sender is no replica (REFUSE_NOT_REPLICA), if
+ * the disk is full (REFUSE_DISK_FULL), if it exceeds hint-bytes-max (REFUSE_BUSY), or if it is
+ * spare and exceeds a quarter of that (REFUSE_SPARE). */
 void hint_on_message(struct hints *hints, uint16_t from, const struct message *message);
-/* Delete a hint for member `index` in the open batch. `size` is that of its key and value. */
-void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t size,
-               enum hint_end end);
+/* Delete a hint in the open batch. */
+void hint_drop(struct hints *hints, struct hint_place place, enum hint_end end);
+/* Return true if a hint for the partition is pending, or was delivered so recently that only one
+ * replica may know of its write. A DEL at the others would then find nothing to delete. */
+bool hints_concern(const struct hints *hints, uint16_t partition);
+/* Return true if the hints take at least HINT_WARNING_PERCENT of hint-bytes-max. */
+bool hints_are_nearly_full(const struct hints *hints);
+/* Make the stored hints void if the store is stale. The node is about to take the store epoch
+ * `epoch`, because it has lost data. */
+void hints_on_data_loss(struct hints *hints, uint32_t epoch);
+/* Restore the meta record QUORUM_VOID_HINTS_RECORD. A malformed one is ignored. */
+void hints_recover_void(struct hints *hints, struct bytes value);
 /* Delete the corrupt hints that recovery has found. */
 void hints_drop_corrupt(struct hints *hints);
 /* Return the Unix time at which the oldest pending hint was stored, or 0 if there is none. */

@@ -53,6 +53,7 @@ enum refuse_reason {
     /* The vnode joins, stores nothing yet, and will read the old replicas later: transfer/fill.h.
      * From feature level 3. */
     REFUSE_FILLING,
+    REFUSE_SPARE, /* The space is kept for hints that a quorum needs: hints/hint_store.h. */
 };
 
 /* Why the receiver of a fill wants no further chunk. */

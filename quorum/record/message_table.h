@@ -439,7 +439,9 @@ MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
     /* To another region, in place of `vectors`: a partition (varint) and its dot set for each. The
      * dot sets share one table of actors (dotset_pack). */
     FIELD_BYTES(4, packed)
-    FIELD_LIST(5, message_gap, gaps) /* Those of the partitions in `vectors`. */)
+    FIELD_LIST(5, message_gap, gaps) /* Those of the partitions in `vectors`. */
+    /* Those of the partitions that wait for hints (vnode/hint_wait.h). From feature level 4. */
+    FIELD_NUMBERS(6, uint16_t, awaiting_hints, .max = 256))
 
 /* Anti-entropy: asks for the writes that a dot set lacks. */
 MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
@@ -580,7 +582,8 @@ MESSAGE(34, HINT, hint, KEY, EPOCH_FENCED,
     FIELD_LIST(1, version, versions, .min = 1, .max = 1)
     FIELD_LIST(2, dot, replaced)      /* As in WRITE. */
     FIELD_NUMBER(3, uint16_t, target) /* The member for which the hint is stored. */
-    FIELD_LIST(4, dot, beside)        /* As in WRITE. */)
+    FIELD_LIST(4, dot, beside)        /* As in WRITE. */
+    FIELD_NUMBER(5, bool, is_spare)   /* The write expects to have its quorum without this hint. */)
 
 /* Asks for the slot checksums of a partition, or for permission to rebuild the sender's copy. */
 MESSAGE(35, SCRUB, scrub, NO_KEY, EPOCH_SAME,
@@ -924,6 +927,16 @@ MESSAGE(68, RELAY, relay, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(6, uint8_t, type)
     FIELD_NUMBER(7, uint64_t, epoch)       /* The sender's epoch of the partition. */
     FIELD_BYTES(8, body))
+
+/* Asks for which partitions the receiver may still deliver hints. From feature level 4. */
+MESSAGE(69, HINT_QUERY, hint_query, NO_KEY, EPOCH_NONE,
+        hint_query_on_request, &keyspace->hint_query, true, )
+
+/* The response to HINT_QUERY. */
+MESSAGE(70, HINT_ANSWER, hint_answer, NO_KEY, EPOCH_ANY,
+        hint_query_on_answer, &keyspace->hint_query, true,
+    FIELD_NUMBERS(1, uint16_t, partitions)
+    FIELD_NUMBER(2, uint64_t, newest_epoch) /* Of any partition, as far as the sender knows. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -13,3 +13,5 @@
 /* The name of the meta record with the first store epoch in which the store was not complete,
  * before its last rebuild. */
 #define QUORUM_REBUILD_EPOCH_RECORD "rebuild-epoch"
+/* The name of the meta record with the first sequence of the hints that are not void. */
+#define QUORUM_VOID_HINTS_RECORD "void-hints"

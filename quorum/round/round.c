@@ -371,7 +371,8 @@ static void send_hints(struct round *round)
                     round->write.sequence);
         pending_add(rounds->env, &round->sloppy->pending, &HINTS, round, UINT64_MAX);
     }
-    sloppy_send(round->sloppy, missing);
+    sloppy_send(round->sloppy, missing, round->need,
+                round->counted | (round_ready(round) & ~round->failed) | round_self_bit(round));
 }
 
 /* Return the size of the values of a repair, or 0 for any other message. */
@@ -968,10 +969,10 @@ static void on_hint_response(struct pending_request *pending, uint16_t from,
 
     ASSERT(round->kind == ROUND_WRITE);
     if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
-        sloppy_on_response(round->sloppy, from, true /* stored */);
+        sloppy_on_response(round->sloppy, from, 0 /* refusal */);
         (void)complete_if_met(round);
     } else if (is_refusal(message)) {
-        sloppy_on_response(round->sloppy, from, false /* stored */);
+        sloppy_on_response(round->sloppy, from, MAX(message->refusal.reason, REFUSE_NOT_REPLICA));
         send_hints(round);
     }
 }

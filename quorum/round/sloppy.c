@@ -62,7 +62,7 @@ static int replica_of_fallback(const struct sloppy *sloppy, uint16_t member)
     return -1;
 }
 
-static void send_hint(struct sloppy *sloppy, unsigned replica)
+static void send_hint(struct sloppy *sloppy, unsigned replica, bool is_spare)
 {
     const struct message *original = sloppy->write;
     const struct message hint = {
@@ -79,6 +79,7 @@ static void send_hint(struct sloppy *sloppy, unsigned replica)
                 .beside = original->write.beside,
                 .beside_count = original->write.beside_count,
                 .target = sloppy->commit->env->replicas[original->partition].members[replica],
+                .is_spare = is_spare,
             },
     };
 
@@ -89,56 +90,77 @@ static void send_hint(struct sloppy *sloppy, unsigned replica)
 
 /* Send the hint to the first live fallback that has not been sent one. A fallback gets only one
  * attempt, because the hint itself may be what overflows its queue. If none is left, the earlier
- * fallback may still respond. */
-static void try_next_fallback(struct sloppy *sloppy, unsigned replica)
+ * fallback may still respond. Return true if the hint was sent. */
+static bool try_next_fallback(struct sloppy *sloppy, unsigned replica, bool is_spare)
 {
     const struct env *env = sloppy->commit->env;
     const struct replica_sets *sets = &env->replica_sets[sloppy->write->partition];
+    uint32_t tried = is_spare ? sloppy->offered : sloppy->offered & ~sloppy->declined;
 
     for (unsigned k = 0; k < sets->fallbacks_count; k++) {
-        if (is_usable(env, sets->fallbacks[k]) && !mask_has(sloppy->offered, k) &&
+        if (is_usable(env, sets->fallbacks[k]) && !mask_has(tried, k) &&
             replica_of_fallback(sloppy, sets->fallbacks[k]) < 0) {
             sloppy->fallbacks[replica] = sets->fallbacks[k];
             mask_add(&sloppy->offered, k);
-            send_hint(sloppy, replica);
-            return;
+            mask_remove(&sloppy->declined, k);
+            send_hint(sloppy, replica, is_spare);
+            return true;
         }
     }
+    return false;
 }
 
-void sloppy_send(struct sloppy *sloppy, uint32_t missing)
+void sloppy_send(struct sloppy *sloppy, uint32_t missing, struct tally need, uint32_t able)
 {
+    uint32_t covered = sloppy->hinted; /* The replicas whose hint is stored, or on its way. */
+
     ASSERT(missing >> QUORUM_REPLICAS_MAX == 0);
     for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         uint16_t fallback = sloppy->fallbacks[i];
-        if (mask_has(missing, i) && !mask_has(sloppy->hinted, i) &&
-            (fallback == QUORUM_MEMBER_NONE || !member_is_live(sloppy->commit->env, fallback))) {
-            try_next_fallback(sloppy, i);
+        if (fallback != QUORUM_MEMBER_NONE && member_is_live(sloppy->commit->env, fallback)) {
+            mask_add(&covered, i);
+        }
+    }
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
+        if (mask_has(missing & ~covered, i) &&
+            try_next_fallback(sloppy, i, tally_is_met(need, able | covered))) {
+            mask_add(&covered, i);
         }
     }
 }
 
-void sloppy_on_response(struct sloppy *sloppy, uint16_t from, bool stored)
+/* Return the mask that has only the position of `member` among the fallbacks, or 0. */
+static uint32_t fallback_bit(const struct sloppy *sloppy, uint16_t member)
+{
+    const struct replica_sets *sets = &sloppy->commit->env->replica_sets[sloppy->write->partition];
+
+    for (unsigned k = 0; k < sets->fallbacks_count; k++) {
+        if (sets->fallbacks[k] == member) {
+            return mask_of(k);
+        }
+    }
+    return 0;
+}
+
+void sloppy_on_response(struct sloppy *sloppy, uint16_t from, enum refuse_reason refusal)
 {
     int replica = replica_of_fallback(sloppy, from);
 
-    if (replica >= 0 && stored) {
+    if (replica >= 0 && refusal == 0) {
         mask_add(&sloppy->hinted, (unsigned)replica);
     } else if (replica >= 0) {
         sloppy->fallbacks[replica] = QUORUM_MEMBER_NONE;
+    }
+    if (refusal == REFUSE_SPARE) {
+        sloppy->declined |= fallback_bit(sloppy, from);
     }
 }
 
 void sloppy_forget(struct sloppy *sloppy, uint16_t member, bool lost_data)
 {
-    const struct replica_sets *sets = &sloppy->commit->env->replica_sets[sloppy->write->partition];
     int replica = replica_of_fallback(sloppy, member);
 
-    for (unsigned k = 0; k < sets->fallbacks_count; k++) {
-        if (sets->fallbacks[k] == member) {
-            mask_remove(&sloppy->offered, k);
-        }
-    }
+    sloppy->offered &= ~fallback_bit(sloppy, member);
     if (replica >= 0 && (lost_data || !mask_has(sloppy->hinted, (unsigned)replica))) {
         mask_remove(&sloppy->hinted, (unsigned)replica);
         sloppy->fallbacks[replica] = QUORUM_MEMBER_NONE;
@@ -154,7 +176,7 @@ void sloppy_on_epoch(struct sloppy *sloppy, const struct replica_list *before)
 
     memcpy(fallbacks, sloppy->fallbacks, sizeof(fallbacks));
     sloppy->hinted = tally_translate(sloppy->hinted, before, &env->replicas[partition]);
-    sloppy->offered = 0;
+    sloppy->offered = sloppy->declined = 0;
     for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         sloppy->fallbacks[i] = QUORUM_MEMBER_NONE;
     }

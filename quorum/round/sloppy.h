@@ -7,7 +7,10 @@
  *
  * A hint is sent only after the write is durable locally. The coordinator's dot set then contains
  * the write, so tombstone GC waits for it, and a late hint cannot restore a deleted key
- * (model/hint_model.py). */
+ * (model/hint_model.py). vnode/hint_wait.h takes over if that dot set is lost.
+ *
+ * Every missing replica gets a hint, but a hint that the quorum does not need is marked as spare. A
+ * fallback may decline it (hints/hint_store.h), and is asked again if the hint becomes needed. */
 #pragma once
 
 #include "quorum/env/pending.h"
@@ -26,6 +29,7 @@ struct sloppy {
     uint64_t sequence;                       /* The batch that holds the write. */
     uint32_t hinted;                         /* Replica mask: a hint for the replica is durable. */
     uint32_t offered;                        /* Bit k: fallback k was sent a hint. */
+    uint32_t declined;                       /* Bit k: it has no room for a spare one. */
     uint16_t fallbacks[QUORUM_REPLICAS_MAX]; /* The member that stores the hint for replica i. */
 };
 
@@ -42,10 +46,11 @@ struct tally sloppy_quorum(struct tally need, uint32_t ready, uint32_t copies, u
 /* Initialize without hints. `write` is a replicated write in batch `sequence`, and is borrowed. */
 void sloppy_init(struct sloppy *sloppy, struct group_commit *commit, const struct message *write,
                  uint64_t sequence);
-/* Send a hint for each replica in the mask `missing` that has no live fallback yet. */
-void sloppy_send(struct sloppy *sloppy, uint32_t missing);
-/* Record that member `from` has durably `stored` its hint, or else that it has refused it. */
-void sloppy_on_response(struct sloppy *sloppy, uint16_t from, bool stored);
+/* Send a hint for each replica in the mask `missing` that has no live fallback yet. The write needs
+ * the quorum `need`, and expects acknowledgements from the replicas in the mask `able`. */
+void sloppy_send(struct sloppy *sloppy, uint32_t missing, struct tally need, uint32_t able);
+/* Record that member `from` has refused its hint, or has stored it durably if `refusal` is 0. */
+void sloppy_on_response(struct sloppy *sloppy, uint16_t from, enum refuse_reason refusal);
 /* Let `member` be sent its hint again, because the hint may have been lost. The member's
  * acknowledgement is discarded too if it has `lost_data`. */
 void sloppy_forget(struct sloppy *sloppy, uint16_t member, bool lost_data);

@@ -6,6 +6,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/group_commit.h"
+#include "quorum/vnode/hint_wait.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {
@@ -192,7 +193,9 @@ bool handoff_must_drain(const struct vnodes *vnodes, uint16_t partition)
 
 bool handoff_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition)
 {
-    return vnodes->env->replica_sets[partition].leaving_count > 0 && !MUTANT(gc_during_handoff);
+    return (vnodes->env->replica_sets[partition].leaving_count > 0 ||
+            hint_wait_keeps_tombstones(vnodes, partition)) &&
+           !MUTANT(gc_during_handoff);
 }
 
 bool handoff_is_released(const struct vnodes *vnodes, uint16_t partition)

@@ -49,8 +49,8 @@ bool handoff_is_joining(const struct vnodes *vnodes, uint16_t partition);
 unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if the data of the leaving member `leaver` has been merged in the current epoch. */
 bool handoff_has_drained(const struct vnodes *vnodes, uint16_t partition, uint16_t leaver);
-/* Return true if tombstone GC must wait, because a leaving member may still send deleted
- * versions. */
+/* Return true if tombstone GC must wait, because a leaving member or a fallback (hint_wait.h) may
+ * still send deleted versions. */
 bool handoff_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition);
 /* Begin a new epoch. `had_data` means that this node held the partition in the previous one. */
 void handoff_state_reset(struct vnodes *vnodes, uint16_t partition, bool had_data);

@@ -564,6 +564,24 @@ void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool reb
     vnode->peers_rebuilding = rebuilding ? before | replicas : before & ~replicas;
 }
 
+void vnode_set_peer_awaits_hints(struct vnode *vnode, unsigned replica, bool awaits)
+{
+    ASSERT(replica < VNODE_REPLICAS_MAX);
+    if (awaits) {
+        mask_add(&vnode->peers_awaiting_hints, replica);
+    } else if (mask_has(vnode->peers_awaiting_hints, replica)) {
+        mask_remove(&vnode->peers_awaiting_hints, replica);
+        vnode->tombstones_due = true;
+    }
+}
+
+void vnode_set_hint_wait_epoch(struct vnode *vnode, uint64_t epoch)
+{
+    vnode->hint_wait_epoch = epoch;
+    vnode->vector_version++;
+    vnode->tombstones_due = true;
+}
+
 void vnode_reset_peer_status(struct vnode *vnode)
 {
     vnode->peers_excluded = vnode->peers_behind = vnode->peers_rebuilding = 0;
@@ -575,7 +593,7 @@ void vnode_on_replicas(struct vnode *vnode)
         vnode_discard_report(vnode, i);
     }
     vnode_reset_peer_status(vnode);
-    vnode->reports_changed = 0;
+    vnode->reports_changed = vnode->peers_awaiting_hints = 0;
     vnode->tombstones_due = true;
     dotlog_rescan(&vnode->log);
 }

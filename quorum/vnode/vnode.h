@@ -81,13 +81,15 @@ struct vnode {
     bool tombstones_due;      /* Tombstone GC may be able to make progress. */
     uint32_t reports_changed; /* Bit i: report i changed since the last log collection. */
     const struct transfer_progress
-        *transfer;             /* Borrowed from the transfer in progress; NULL: none. */
-    bool is_filling;           /* It stores nothing, and reads as empty: transfer/fill.h. */
-    uint32_t peers_excluded;   /* Bit i: replica i counts toward no quorum. */
-    uint32_t peers_behind;     /* Bit i: replica i is behind (struct transfer_effects). */
-    uint32_t peers_rebuilding; /* Bit i: replica i is rebuilding; its data is untrusted. */
-    bool checkpoint_due;       /* `vector` has dots that neither checkpoint nor log has. */
-    uint32_t checkpoint_round; /* The anti-entropy round of the last checkpoint. */
+        *transfer;                 /* Borrowed from the transfer in progress; NULL: none. */
+    bool is_filling;               /* It stores nothing, and reads as empty: transfer/fill.h. */
+    uint32_t peers_excluded;       /* Bit i: replica i counts toward no quorum. */
+    uint32_t peers_behind;         /* Bit i: replica i is behind (struct transfer_effects). */
+    uint32_t peers_rebuilding;     /* Bit i: replica i is rebuilding; its data is untrusted. */
+    uint32_t peers_awaiting_hints; /* Bit i: replica i waits for hints: hint_wait.h. */
+    uint64_t hint_wait_epoch;      /* The value of the wait's meta record; 0: there is none. */
+    bool checkpoint_due;           /* `vector` has dots that neither checkpoint nor log has. */
+    uint32_t checkpoint_round;     /* The anti-entropy round of the last checkpoint. */
     struct range_tombstone *range_tombstones; /* Owned by the vnode. */
     uint32_t range_tombstones_held;
     uint64_t range_tombstones_sequence; /* The batch that last changed them. */
@@ -195,6 +197,10 @@ bool vnode_set_peer_behind(struct vnode *vnode, unsigned replica, bool behind);
 bool vnode_set_peer_excluded(struct vnode *vnode, unsigned replica, bool excluded);
 /* Record whether the replicas in the bit mask `replicas` are being rebuilt. */
 void vnode_set_peers_rebuilding(struct vnode *vnode, uint32_t replicas, bool rebuilding);
+/* Record whether the last report of another replica says that it waits for hints. */
+void vnode_set_peer_awaits_hints(struct vnode *vnode, unsigned replica, bool awaits);
+/* Set `hint_wait_epoch`, and schedule new reports and tombstone GC. */
+void vnode_set_hint_wait_epoch(struct vnode *vnode, uint64_t epoch);
 /* Forget which other replicas are catching up or being rebuilt. */
 void vnode_reset_peer_status(struct vnode *vnode);
 /* Discard all reports of other replicas: a report is valid for one replica set only. */

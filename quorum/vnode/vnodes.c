@@ -9,6 +9,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/tally.h"
 #include "quorum/vnode/group_commit.h"
+#include "quorum/vnode/hint_wait.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "ring/slot.h"
 
@@ -287,6 +288,15 @@ bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct
     return true;
 }
 
+static void notify_hint_wait(const struct vnodes *vnodes, uint16_t partition)
+{
+    for (unsigned i = 0; i < vnodes->observers_count; i++) {
+        if (vnodes->observers[i].on_hint_wait != NULL) {
+            vnodes->observers[i].on_hint_wait(vnodes->observers[i].context, partition);
+        }
+    }
+}
+
 void vnode_reset(struct vnodes *vnodes, uint16_t index)
 {
     struct vnode *partition = &vnodes->partitions[index];
@@ -303,11 +313,18 @@ void vnode_reset(struct vnodes *vnodes, uint16_t index)
     }
     vnode_mark_changed(partition);
     vnode_checkpoint(vnodes, index);
+    hint_wait_begin(vnodes, index);
+    notify_hint_wait(vnodes, index);
 }
 
 void vnodes_begin_round(struct vnodes *vnodes)
 {
     vnodes->round++;
+    for (unsigned i = 0; i < vnodes->observers_count; i++) {
+        if (vnodes->observers[i].on_round != NULL) {
+            vnodes->observers[i].on_round(vnodes->observers[i].context);
+        }
+    }
 }
 
 /* -- Events for the layers above. */

@@ -42,6 +42,10 @@ struct vnode_observer {
     void (*on_collected)(void *context, struct bytes key, const struct version *version);
     /* The partition has a new epoch, with new replicas. */
     void (*on_replicas)(void *context, uint16_t partition);
+    /* The vnode has discarded its dot set, and begins to wait for hints: hint_wait.h. */
+    void (*on_hint_wait)(void *context, uint16_t partition);
+    /* An anti-entropy round begins. */
+    void (*on_round)(void *context);
     /* The replica with this index has lost data: its earlier reports are void. */
     void (*on_replica_reset)(void *context, uint16_t partition, unsigned replica);
     /* The replica with this index has ceased to count toward quorums. */
@@ -153,9 +157,10 @@ void vnode_checkpoint(struct vnodes *vnodes, uint16_t index);
 /* Add `dot` to the dot set, and call vnode_log. Return false if it was already there. */
 bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct bytes key,
                    const struct dot *replaced, uint32_t replaced_count);
-/* Empty the dot set and the log, discard all reports, and checkpoint that in the open batch. */
+/* Empty the dot set and the log, discard all reports, and checkpoint that in the open batch. The
+ * vnode then waits for hints (hint_wait.h). */
 void vnode_reset(struct vnodes *vnodes, uint16_t index);
-/* Begin an anti-entropy round. */
+/* Begin an anti-entropy round, and tell the observers. */
 void vnodes_begin_round(struct vnodes *vnodes);
 
 /* -- Whether a vnode, here or on another replica, counts toward a quorum. */

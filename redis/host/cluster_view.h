@@ -12,6 +12,7 @@
 #include "gossip/gossip.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/stats.h"
+#include "quorum/hints/hint_report.h"
 #include "redis/host/member_counts.h"
 #include "redis/host/process.h"
 #include "ring/host.h"
@@ -108,6 +109,7 @@ struct view_member {
     bool is_at_max_clients;
     bool has_corrupt_file;
     uint32_t symptoms; /* Of another member: see redis/session/symptoms.h. */
+    struct hint_report hints;
     uint16_t unreached_count;
     const uint16_t *unreached; /* The indexes of the members to which it has no live link. */
     uint16_t heard_count;

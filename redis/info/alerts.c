@@ -48,6 +48,7 @@ static const struct {
     [ALERT_UDP_BLOCKED] = {"udp_blocked", "udp"},
     [ALERT_WRONG_SECRET] = {"wrong_secret", "secret"},
     [ALERT_MAX_CLIENTS] = {"max_clients", "clients"},
+    [ALERT_HINTS_FULL] = {"hints_full", "hints"},
     [ALERT_REQUESTS_FAILING] = {"requests_failing", "failing"},
     [ALERT_REQUESTS_STALLED] = {"requests_stalled", "stalled"},
 };
@@ -764,6 +765,25 @@ static void check_links(struct collector *to)
     }
 }
 
+static void check_hints(struct collector *to, const struct view_member *member)
+{
+    if (member->hints.is_nearly_full) {
+        add(to, ALERT_HINTS_FULL,
+            arena_printf(to->arena,
+                         "the hints on %s take over %u%% of hint-bytes-max, at which sloppy writes "
+                         "fail: start the replicas that are down, or raise that limit",
+                         member->name, (unsigned)HINT_WARNING_PERCENT));
+    }
+    if (member->status == MEMBER_LEAVING && member->hints.pending_count > 0 &&
+        format_live_count(to->view) < to->view->present_count) {
+        add(to, ALERT_HANDOFF_BLOCKED,
+            arena_printf(to->arena,
+                         "%s cannot leave before it has delivered its hints: start or remove the "
+                         "members that are down",
+                         member->name));
+    }
+}
+
 const struct alert *alerts_list(struct clients *clients)
 {
     struct alert *first = NULL;
@@ -781,6 +801,9 @@ const struct alert *alerts_list(struct clients *clients)
     check_options(&to);
     check_region_reach(&to);
     check_members(&to);
+    for (unsigned i = 0; i < to.view->members_count; i++) {
+        check_hints(&to, &to.view->members[i]);
+    }
     check_links(&to);
     check_certificate(&to);
     check_backup(&to);

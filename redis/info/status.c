@@ -292,6 +292,54 @@ static void put_old_stores(struct clients *clients, struct buf *out)
     buf_put_u8(out, '\n');
 }
 
+/* Return a flag for each member: some live member keeps tombstones until it has no hints. */
+static const bool *find_awaited_members(struct clients *clients)
+{
+    const struct cluster_view *view = clients_view(clients);
+    bool *is_awaited = arena_alloc_zero(&clients->arena, CONFIGURATION_MEMBERS_MAX * sizeof(bool));
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct hint_delay *delay = &view->members[i].hints.delay;
+        for (unsigned j = 0; j < delay->count; j++) {
+            is_awaited[delay->members[j]] = true;
+        }
+    }
+    return is_awaited;
+}
+
+/* Append the pending hints of the live members, and the members that hold tombstones back. */
+static void put_hints(struct clients *clients, const struct cluster_view *view, struct buf *out)
+{
+    enum { NAMED_MAX = 16 };
+    const bool *is_awaited = find_awaited_members(clients);
+    const char *holders = "", *awaited = "";
+    unsigned holders_count = 0, awaited_count = 0;
+    uint64_t pending_count = 0;
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct view_member *member = &view->members[i];
+        pending_count += member->hints.pending_count;
+        if (member->hints.pending_count > 0 && holders_count++ < NAMED_MAX) {
+            holders = arena_printf(&clients->arena, "%s, %llu on %s", holders,
+                                   (ull)member->hints.pending_count, member->name);
+        }
+        if (is_awaited[i] && awaited_count++ < NAMED_MAX) {
+            awaited = arena_printf(&clients->arena, "%s, %s (%s)", awaited, member->name,
+                                   member->live ? "live" : "down");
+        }
+    }
+    if (holders_count > 0) {
+        buf_printf(out, "hints:%llu pending:%s%s\n", (ull)pending_count, holders + 1,
+                   holders_count > NAMED_MAX ? ", ..." : "");
+    }
+    if (awaited_count > 0) {
+        buf_printf(out,
+                   "tombstones:some partitions keep their tombstones until these members have "
+                   "delivered any hints, or are removed:%s%s\n",
+                   awaited + 1, awaited_count > NAMED_MAX ? ", ..." : "");
+    }
+}
+
 /* Append the readiness and the work in progress. */
 static void put_health(struct clients *clients, const struct figures *figures, struct buf *out)
 {
@@ -321,6 +369,7 @@ static void put_health(struct clients *clients, const struct figures *figures, s
         (void)status_put_upgrade(view, out);
         buf_put_u8(out, '\n');
     }
+    put_hints(clients, view, out);
     put_old_stores(clients, out);
     put_catching_up(clients, out);
     if (view->partitions_behind > 0 && figures->replicas.writes_missing > 0) {
@@ -736,6 +785,23 @@ static void put_json_member(struct clients *clients, struct buf *out,
     json_end_object(out);
 }
 
+static void put_json_hints(struct clients *clients, const struct cluster_view *view,
+                           struct buf *out)
+{
+    const bool *is_awaited = find_awaited_members(clients);
+    uint64_t pending_count = 0;
+
+    json_begin_array(out, "tombstones_wait_for");
+    for (unsigned i = 0; i < view->members_count; i++) {
+        pending_count += view->members[i].hints.pending_count;
+        if (is_awaited[i]) {
+            json_put_text(out, NULL, view->members[i].name);
+        }
+    }
+    json_end_array(out);
+    json_put_u64(out, "hints_pending", pending_count);
+}
+
 static void put_json_health(struct clients *clients, const struct cluster_view *view,
                             struct buf *out)
 {
@@ -751,6 +817,7 @@ static void put_json_health(struct clients *clients, const struct cluster_view *
     json_put_bool(out, "safe_to_restart", no_restart == NULL);
     json_put_text(out, "not_safe_to_restart", no_restart == NULL ? "" : no_restart);
     json_put_optional(out, "last_backup_ms", view->backup_ms, 0);
+    put_json_hints(clients, view, out);
     json_put_bool(out, "needs_operator", alerts != NULL);
     json_begin_array(out, "alerts");
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {

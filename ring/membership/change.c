@@ -102,14 +102,27 @@ static bool host_can_join(const struct configuration *next, const struct change_
     return true;
 }
 
-/* Return whether no departing member on the host of `member` holds a partition. They are retired
- * together, so that any of them can report the end of the change. */
-static bool host_has_handed_off(const struct configuration *next, uint16_t member)
+/* A hint can be one of the W copies of a write, so a member that leaves must deliver its hints. */
+static bool leaves_with_hints(const struct configuration *next, const struct change_facts *facts,
+                              uint16_t index)
+{
+    const struct configured_member *member = &next->members[index];
+
+    return member->status == MEMBER_LEAVING && !configured_member_is_router(member) &&
+           facts->may_have_hints != NULL && index < facts->members_count &&
+           facts->may_have_hints[index] && !MUTANT(leave_drops_hints);
+}
+
+/* Return whether no departing member on the host of `member` holds a partition or a hint. They are
+ * retired together, so that any of them can report the end of the change. */
+static bool host_has_handed_off(const struct configuration *next, const struct change_facts *facts,
+                                uint16_t member)
 {
     for (uint16_t i = 0; i < next->members_count; i++) {
         enum member_status status = next->members[i].status;
         if ((status == MEMBER_LEAVING || status == MEMBER_REMOVED) &&
-            is_same_host(next, i, member) && holds_partition(next, i)) {
+            is_same_host(next, i, member) &&
+            (holds_partition(next, i) || leaves_with_hints(next, facts, i))) {
             return false;
         }
     }
@@ -139,7 +152,7 @@ static bool update_members(struct configuration *next, const struct change_facts
             member->status = MEMBER_REMOVED;
             changed = true;
         } else if ((member->status == MEMBER_LEAVING || member->status == MEMBER_REMOVED) &&
-                   (host_has_handed_off(next, i) || MUTANT(removed_with_data))) {
+                   (host_has_handed_off(next, facts, i) || MUTANT(removed_with_data))) {
             member->status = MEMBER_GONE;
             changed = true;
         }

@@ -49,6 +49,8 @@ struct change_facts {
     /* Per member: bit p % 8 of byte p / 8 is set while it deletes its former copy of partition p.
      * Trailing zero bytes may be omitted. NULL: no member deletes one. */
     const struct bytes *cleanups;
+    /* Per member: by its last report, it stores hints or still accepts them. NULL: none does. */
+    const bool *may_have_hints;
     const bool *dead; /* Per member: declared dead for long enough. NULL: none is. */
     const bool *full; /* Per member: its disk is full. NULL: none is. */
     /* Per member: how many more partitions fit on its disk, including those now moving to it. NULL:

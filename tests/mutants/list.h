@@ -244,6 +244,16 @@
     X(hint_before_durable, 9, "a hint is sent only after the coordinator's own sync")              \
     X(hint_merge_loses_dot, 9, "a hint merged into a later one keeps its dot")                     \
     X(first_fallbacks_missing, 9, "the first configuration has fallbacks too")                     \
+    X(no_hint_wait_after_loss, 5, "a vnode that has discarded its dot set waits for hints")        \
+    X(no_hint_wait_after_move, 5, "a vnode waits for hints after a change of replicas")            \
+    X(hint_wait_not_reported, 5, "all replicas keep their tombstones while one waits for hints")   \
+    X(hint_wait_not_stored, 5, "the wait for hints survives a restart")                            \
+    X(hint_wait_skips_absent, 5, "the wait for hints includes the members that are down")          \
+    X(hint_answer_omits_hints, 5, "a member names the partitions for which it stores hints")       \
+    X(hint_answer_too_soon, 5, "a member names a partition until its last hint has spread")        \
+    X(stale_hints_delivered, 5, "the hints of a stale store are dropped")                          \
+    X(leave_drops_hints, 9, "a member leaves only after it has delivered its hints")               \
+    X(spare_hints_fill_store, 9, "spare hints leave room for those that a quorum needs")           \
     X(hint_counts_in_strict, 9, "fallbacks count only in a sloppy quorum")                         \
     X(delete_leaves_no_hint, 9, "a delete counts a fallback only if it stores a hint there")       \
     /* Partition transfer. */                                                                      \

@@ -6,6 +6,9 @@ A fallback that has exhausted its hint budget rejects the write and does not cou
 quorum.
 """
 
+import os
+import shutil
+
 from chaos.support.checks import check, check_equal, count
 from chaos.support.cluster import Cluster
 from chaos.support.processes import exit_of, read_text
@@ -182,6 +185,8 @@ def a_full_fallback_refuses(cluster):
         reported = hints(holder)
         check_equal(reported["hints_pending"], fit, f"hints within {limit} bytes")
         check_equal(reported["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
+        wait_until(lambda: f"\nhints:{fit} pending" in status_of(cluster[0]), "the status shows the hints")
+        check_equal("the hints on n4 take over 80%" in status_of(cluster[0]), fit == 2, f"the alert at {limit} bytes")
         wait_until(lambda: "hint storage is full" in read_text(holder.log), "the log reports it")
         bring_back(cluster, down)
         wait_drained(cluster)
@@ -189,6 +194,42 @@ def a_full_fallback_refuses(cluster):
     with cluster[2].connect() as connection:
         for key in keys[:10]:
             wait_until(lambda key=key: connection.call("GET", key) == b"x" * 2000, f"{key} at last")
+
+
+def status_of(node):
+    with node.connect() as connection:
+        return connection.call("RF.STATUS").decode()
+
+
+def a_late_hint_revives_no_key(cluster):
+    """n1 loses its disk while n4, which has the only other copy of its writes, is down."""
+    coordinator, holder, others = cluster[0], cluster[3], [cluster[1], cluster[2]]
+    with coordinator.connect() as connection:
+        deleted, kept = keys_of(connection, ("n1", "n2", "n3"), 2, "late")
+    wait_until(lambda: "\nhints:" not in status_of(coordinator), "the status shows no hints")
+    take_down(others, cluster)
+    with coordinator.connect() as connection:
+        connection.call("SELECT", QUORUM_DATABASE)
+        for key in deleted, kept:
+            check_equal(connection.call(*SLOPPY, "SET", key, "old"), "OK 2 of 2 durable, 1 on fallbacks", key)
+    wait_until(lambda: "\nhints:2 pending: 2 on n4\n" in status_of(coordinator), "the status shows the hints")
+    check("hint-bytes-max" not in status_of(coordinator), "two hints raise no alert")
+    holder.kill()
+    coordinator.kill()
+    shutil.rmtree(os.path.join(coordinator.directory, "store"))
+    for node in others + [coordinator]:
+        node.start()
+    for node in others:  # n1 needs n4 to rebuild its other partitions.
+        node.wait_serving()
+    wait_until(lambda: "are removed: n4 (down)\n" in status_of(others[0]), "the status names the fallback")
+    with others[0].connect() as connection:
+        connection.call("SELECT", QUORUM_DATABASE)
+        wait_until(lambda: connection.call("DEL", deleted) == 0, "the DEL, which finds nothing")
+        bring_back(cluster, [holder])
+        wait_drained(cluster)
+        wait_until(lambda: "\ntombstones:" not in status_of(others[0]), "the wait for hints ends")
+        wait_until(lambda: connection.call("GET", kept) == b"old", "the write that only the hint had")
+        check_equal(connection.call("GET", deleted), None, "the deleted key")
 
 
 def a_database_may_be_sloppy(cluster):
@@ -227,7 +268,7 @@ def body():
     with Cluster(
         binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum", "db.3.sloppy-quorum": "yes"}
     ) as cluster:
-        run_cases([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)
+        run_cases([a_full_fallback_refuses, a_database_may_be_sloppy, a_late_hint_revives_no_key], cluster)
 
 
 if __name__ == "__main__":

@@ -78,10 +78,11 @@
  *     replicas n1 n2 + n2 n3    begin a handoff of partition 0 from n1 n2 to n2 n3
  *     replicas n2 n3 - n1       make n2 n3 the replicas, with n1 leaving
  *     lost n3                   mark a replica as removed, as `ringfort remove` does
+ *     gone n3                   tell the running keyspaces that its removal has ended
  *     deaf n3 | learn n3        withhold replica set changes from n3, or deliver the latest
  *
  *     show hint acks            print the messages with these names in message_table.h
- *     show messages             print all of those, except the periodic `report` and `dataset`
+ *     show messages             print all of those, except the periodic ones, such as `report`
  *     show control              print handshakes, and the refusals of connections and message types
  *     show syncs                print the keys that each sync makes durable, and <votes> for
  *                               the log of votes

@@ -249,6 +249,8 @@ static const char *format_refusal(enum refuse_reason reason)
         return "the key is blocked";
     case REFUSE_QUEUE_FULL:
         return "my queue was full; ask again";
+    case REFUSE_SPARE:
+        return "I have no room for a spare hint";
     case REFUSE_FILLING:
         return "I am being filled";
     case REFUSE_LATE:
