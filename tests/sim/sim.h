@@ -158,7 +158,7 @@ struct sim {
         unsigned reshape_turn; /* Index of the next change that follows the upgrade. */
     } members;
     struct replica_moves *moves;
-    struct sim_event fault, starvation;
+    struct sim_event fault, starvation, late_hints;
     struct {
         struct sim_event event;
         unsigned node, left; /* The flapping node, and the number of flaps that remain. */

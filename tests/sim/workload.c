@@ -497,14 +497,35 @@ static void key_init(struct sim *sim, enum key_class class, bool once)
     causal_init(&key->causal);
 }
 
+/* Delete a random write-once key, unless that has succeeded before. Its tombstone can then age. */
+static void delete_once(struct sim *sim, struct sim_client *client)
+{
+    const struct sim_workload *workload = &sim->workload;
+    unsigned key =
+        workload->keys_count - 1 - (unsigned)prng_below(&sim->prng, workload->once_count);
+    const struct history *history = &workload->keys[key].history;
+
+    for (size_t i = 0; i < history->count; i++) {
+        if (history->ops[i].kind == LIN_DEL && history->ops[i].status == HISTORY_DONE) {
+            return;
+        }
+    }
+    /* The others stay, so that the loss of their writes would show. */
+    if (key % 3 != 0) {
+        send_del(sim, client, key);
+    }
+}
+
 /* Write a new write-once key, read an existing one, or delete the newest one if it is a sloppy
- * key. */
+ * key. With late hints, the deletes begin when all keys are written. */
 static void send_once(struct sim *sim, struct sim_client *client, enum key_class class, bool write)
 {
     struct sim_workload *workload = &sim->workload;
     struct sim_key *last = &workload->keys[workload->keys_count - 1];
-    if (write && last->once && last->class == KEY_SLOPPY && !last->deleted &&
-        percent(&sim->prng, sim->swarm.delete_percent)) {
+    if (write && sim->swarm.has_late_hints && workload->once_count == sim->swarm.once_max) {
+        delete_once(sim, client);
+    } else if (write && last->once && last->class == KEY_SLOPPY && !last->deleted &&
+               !sim->swarm.has_late_hints && percent(&sim->prng, sim->swarm.delete_percent)) {
         last->deleted = true;
         send_del(sim, client, workload->keys_count - 1);
     } else if (write && workload->once_count < sim->swarm.once_max) {

@@ -114,38 +114,6 @@ static void check_quorum(struct sim *sim, const struct sim_key *key)
     }
 }
 
-/* Check a write-once key with a sloppy quorum. Only the final state is guaranteed: an acknowledged
- * value is present, and a rejected value is absent. */
-static void check_sloppy(struct sim *sim, const struct sim_key *key)
-{
-    const struct history_op *write = NULL;
-    for (size_t i = 0; i < key->history.count; i++) {
-        const struct history_op *op = &key->history.ops[i];
-        if (op->kind == LIN_GET || op->status == HISTORY_REFUSED) {
-            continue;
-        }
-        /* Excuse: With a sloppy quorum, only the final value of a key is checked against its
-         * history, and only if it has at most one write. */
-        if (write != NULL) {
-            return;
-        }
-        write = op;
-    }
-    bool must = write != NULL && write->kind == LIN_SET && write->status == HISTORY_DONE;
-    bool may = write != NULL && write->kind == LIN_SET;
-    for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->converged; i++) {
-        uint64_t shown = key->audit_value[member_has_left(sim, i) ? 0 : i];
-        if ((shown == 0 && must &&
-             !workload_excuses(sim, key, ANOMALY_LOST_SLOPPY_WRITE | ANOMALY_LOST_WRITE)) ||
-            (shown != 0 && !may)) {
-            sim_fail(sim, CHECK_HINT, "key %s: n%u returned value %" PRIu64 " in the audit, %s",
-                     key->name, i + 1, shown,
-                     must ? "although its only write was acknowledged"
-                          : "although no write was accepted");
-        }
-    }
-}
-
 static void check_history(struct sim *sim, unsigned index)
 {
     const struct sim_key *key = &sim->workload.keys[index];
@@ -252,7 +220,7 @@ void check_run(struct sim *sim)
     for (unsigned i = 0; i < sim->workload.keys_count && sim->failed == CHECK_NONE; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
         if (key->class == KEY_SLOPPY) {
-            check_sloppy(sim, key);
+            hints_check_key(sim, key);
         } else {
             check_key(sim, i);
         }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "keyspace/membership.h"
 #include "keyspace/modules.h"
 #include "keyspace/undo/kept_flush.h"
@@ -15,7 +16,12 @@
 #include "tests/lib/fakes/memory.h"
 #include "tests/sim/sim.h"
 
-enum { ACTOR_RANDOM_BITS = 44 };
+enum {
+    ACTOR_RANDOM_BITS = 44,
+    CLOCK_LEAD_MS = 1100, /* After a crash, a hybrid clock starts up to a second ahead. */
+};
+
+static const char NOT_ACCEPTED[] = "although no such write was accepted";
 
 struct sim_hint {
     struct sim_hint *before;
@@ -262,15 +268,91 @@ static void count_hint(void *count, struct bytes key, struct bytes value)
     *(uint64_t *)count += bytes_compare(key, kept_entries_begin()) < 0;
 }
 
+bool hints_are_stored(struct sim *sim, unsigned node)
+{
+    uint64_t count = 0;
+
+    memory_for_each(sim->nodes[node].storage, STORAGE_HINT, count_hint, &count);
+    return count > 0;
+}
+
 bool hints_are_gone(struct sim *sim, char *detail, size_t detail_size)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        uint64_t count = 0;
-        memory_for_each(sim->nodes[i].storage, STORAGE_HINT, count_hint, &count);
-        if (count > 0 && !member_has_left(sim, i)) {
-            (void)snprintf(detail, detail_size, "n%u still stores %" PRIu64 " hints", i + 1, count);
+        if (hints_are_stored(sim, i) && !member_has_left(sim, i)) {
+            (void)snprintf(detail, detail_size, "n%u still stores hints", i + 1);
             return false;
         }
     }
     return true;
+}
+
+/* -- The final value. */
+
+/* Return whether `later` must outrank `earlier`.
+ *
+ * Excuse: With a sloppy quorum, only the final value of a key is checked. Its writes are ordered by
+ * clocks, so one need not replace another that has ended less than the error of the clocks before,
+ * or whose outcome is unknown, or in a run in which clocks jump. */
+static bool replaces(const struct sim *sim, const struct history_op *later,
+                     const struct history_op *earlier)
+{
+    const struct swarm *swarm = &sim->swarm;
+    uint64_t drift_ms = sim->now_ns / NS_PER_MS * (uint64_t)swarm->wall_drift_ppm / 1000000;
+    uint64_t error_ms = 2 * ((uint64_t)swarm->wall_spread_ms + drift_ms) +
+                        (uint64_t)swarm->wall_step_ms + CLOCK_LEAD_MS;
+
+    return later->kind != LIN_GET && later->status == HISTORY_DONE &&
+           earlier->status == HISTORY_DONE && !swarm->faults[FAULT_CLOCK] &&
+           earlier->ret_ns + error_ms * NS_PER_MS < later->invoke_ns;
+}
+
+static bool is_replaced(const struct sim *sim, const struct history *history,
+                        const struct history_op *op)
+{
+    for (size_t i = 0; i < history->count; i++) {
+        if (replaces(sim, &history->ops[i], op)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return NULL if the history allows the final value `shown`, which is 0 for none. Otherwise return
+ * what is wrong with it. */
+static const char *judge_value(const struct sim *sim, const struct history *history, uint64_t shown)
+{
+    bool is_written = false, is_accepted = false;
+
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *op = &history->ops[i];
+        if (op->kind == LIN_GET || op->status == HISTORY_REFUSED) {
+            continue;
+        }
+        is_written = is_written || (op->kind != LIN_DEL && op->status == HISTORY_DONE);
+        if (shown == (op->kind == LIN_DEL ? 0 : op->value)) {
+            if (!is_replaced(sim, history, op)) {
+                return NULL;
+            }
+            is_accepted = true;
+        }
+    }
+    if (shown == 0) {
+        return is_written ? "although an acknowledged write was not deleted" : NULL;
+    }
+    return is_accepted ? "which an acknowledged write or delete has replaced" : NOT_ACCEPTED;
+}
+
+void hints_check_key(struct sim *sim, const struct sim_key *key)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->converged; i++) {
+        uint64_t shown = key->audit_value[member_has_left(sim, i) ? 0 : i];
+        const char *problem = judge_value(sim, &key->history, shown);
+        if (problem != NULL &&
+            (problem == NOT_ACCEPTED ||
+             !workload_excuses(sim, key, ANOMALY_LOST_SLOPPY_WRITE | ANOMALY_LOST_WRITE))) {
+            sim_fail(sim, CHECK_HINT, "key %s: n%u returned value %" PRIu64 " in the audit, %s",
+                     key->name, i + 1, shown, problem);
+        }
+    }
 }

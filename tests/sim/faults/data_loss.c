@@ -82,7 +82,12 @@ static const enum mark MARKS[DATA_LOSS_KINDS] = {
 void data_loss_inject(struct sim *sim)
 {
     unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
-    enum data_loss kind = (enum data_loss)prng_below(&sim->prng, DATA_LOSS_KINDS);
+
+    data_loss_inject_at(sim, index, (enum data_loss)prng_below(&sim->prng, DATA_LOSS_KINDS));
+}
+
+void data_loss_inject_at(struct sim *sim, unsigned index, enum data_loss kind)
+{
     struct sim_node *node = &sim->nodes[index];
     bool serves = node->core != NULL && node->state == MACHINE_UP &&
                   node->core->env.state == NODE_SERVING && !node->core->durability.rebuilding;

@@ -26,6 +26,8 @@ bool data_loss_is_tolerable(const struct sim *sim);
 /* Kill a random node, damage its disk and schedule its restart. Do nothing if too many nodes are
  * damaged. */
 void data_loss_inject(struct sim *sim);
+/* Do the same to node `index`, with this kind of damage. */
+void data_loss_inject_at(struct sim *sim, unsigned index, enum data_loss kind);
 /* Return whether node `index` may have acknowledged commits that are not synced. */
 bool data_loss_has_unsynced(const struct sim *sim, unsigned index);
 /* Return whether such a node may lose power now. Otherwise only its process is killed. */

@@ -9,6 +9,7 @@
 #include "tests/sim/check/refusals.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/data_loss.h"
+#include "tests/sim/faults/late_hints.h"
 #include "tests/sim/faults/net_partition.h"
 #include "tests/sim/sim.h"
 
@@ -317,6 +318,7 @@ static void starve(struct sim *sim, struct sim_event *event)
 
 void faults_begin(struct sim *sim)
 {
+    late_hints_begin(sim);
     sim->starvation.run = starve;
     if (sim->swarm.starved_ns > 0) {
         sim_at(sim, &sim->starvation, sim->swarm.faults_from_ns);
@@ -378,6 +380,7 @@ void faults_end(struct sim *sim)
     }
     sim_cancel(sim, &sim->fault);
     sim_cancel(sim, &sim->starvation);
+    sim_cancel(sim, &sim->late_hints);
     net_partition_end(sim);
     regions_end_faults(sim);
     net_heal(sim);

@@ -74,6 +74,7 @@ enum profile {
     PROFILE_UNWRITTEN,       /* Writes are slow or hang, and nodes crash before they end. */
     PROFILE_FILLS,           /* Empty vnodes are filled while nodes crash. */
     PROFILE_PATHS,           /* Pipelined SETs of the same keys are commits and plain writes. */
+    PROFILE_LATE_HINTS,      /* A coordinator loses its disk while its fallbacks are away. */
     PROFILES_COUNT,
 };
 
