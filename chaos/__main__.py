@@ -254,9 +254,10 @@ def print_steps(script):
 
 def selected(given):
     """Return the names or paths of the scripts to run."""
-    size = given.size or NODES
     names = given.scripts or [
-        name for name, script in SCRIPTS.items() if script.nodes_min <= size and name not in CAMPAIGNS
+        name
+        for name, script in SCRIPTS.items()
+        if script.nodes_min <= (given.size or max(NODES, script.begins or 0)) and name not in CAMPAIGNS
     ]
     # Excuse: Unless they are named, the scripts that need root, a Redis server or other options are skipped. With
     # `--minutes`, so are those for which no time remains.
@@ -266,10 +267,10 @@ def selected(given):
     if not given.scripts and not has_redis():
         names = [name for name in names if "copies" not in SCRIPTS[name].needs]
         print("Skipping the scripts with backups and followers: redis-server is not installed.", flush=True)
-    for name in [] if given.scripts else [name for name in names if SCRIPTS[name].regions]:
-        if mistakes := check_options(given, regions=SCRIPTS[name].regions)[1]:
+    for name in [] if given.scripts else [name for name in names if SCRIPTS[name].has_options()]:
+        if mistakes := check_options(given, SCRIPTS[name].plan, SCRIPTS[name].regions)[1]:
             names.remove(name)
-            print(f"Skipping {name}: {mistakes[0]}", flush=True)
+            print(f"Skipping {name}: {mistakes[min(mistakes)]}", flush=True)
     return names
 
 
@@ -481,7 +482,8 @@ def main():
     if given.seed is None:
         given.seed = random.SystemRandom().randrange(1 << 31)
     check_program(given.ringfort, is_needed=not given.nodes)
-    scripts = check_scripts(given, given.scripts or [name for name in SCRIPTS if not SCRIPTS[name].regions])
+    usual = [name for name, script in SCRIPTS.items() if not script.has_options() and name not in CAMPAIGNS]
+    scripts = check_scripts(given, given.scripts or usual)
     if given.dry_run:
         for script in scripts:
             implied_options(given, script)

@@ -420,11 +420,12 @@ class Audit:
         # Excuse: A chaos test does not judge errors with `--slow-machine`, with backups and followers, at the level
         # `quorum`, in regional databases, or if a quorum needs all replicas.
         if self.is_timed and need_most < copies and not self.allows_stale:
-            regional = [client.session for client in load.regional.clients] if load.regional else []
+            exempt = [client.session for client in load.regional.clients] if load.regional else []
+            exempt += [client.session for one in load.services if one.may_get_errors for client in one.clients]
             check_errors(
                 chaos.phases,
                 chaos.failure_domains(copies),
-                [session for session in load.sessions if session not in regional],
+                [session for session in load.sessions if session not in exempt],
                 self.finding("while only one node or zone failed, the other nodes gave no error", SERVICE),
             )
         for service in load.services:

@@ -219,6 +219,8 @@ class Chaos:
                 took = time.monotonic() - begin
                 self.healed_s = max(self.healed_s, took)
                 self.say(f"the cluster is healthy, {took:.1f} s after healing began")
+                for service in self.load.services:
+                    service.on_healed(self)
         if self.copies:
             self.copies.collect_canaries(renews=True)
         with self.phase(
@@ -307,6 +309,14 @@ class Chaos:
         self.paused.discard(index)
         self.dead.add(index)
         self.say(f"kill -9 of {self.name(index)}")
+
+    def wipe(self, index):
+        """Delete the data of a node that is down. It rebuilds from the other replicas when it starts."""
+        self.nodes[index].wipe()
+        self.disks_lost += 1
+        self.flipped.discard(index)
+        self.damaged.pop(index, None)
+        self.say(f"{self.name(index)} has lost its disk")
 
     def may_restart(self, index, seconds):
         """Wait up to `seconds` until the restart check of a node succeeds. Return whether it has, and why not."""

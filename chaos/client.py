@@ -27,7 +27,7 @@ ERRORS = {}  # The command and the reply of each request that got an error, by t
 REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT", "UNBLOCKED")
 # Further such errors, which only a fault of the current script can cause, such as MISCONF after a disk was filled.
 PROVOKED_REFUSALS = set()
-FULL = "too many siblings"
+SIBLING_REFUSALS = ("too many siblings", "several concurrent versions")
 TEXT_MAX = 160  # Characters that an Operation keeps of its command and of its reply.
 # Beside an application, the tool's keys are in this database. Test suites prefer the lowest and the highest numbers.
 OWN_DATABASE = 13
@@ -127,7 +127,7 @@ def outcome_of(reply):
         return OK
     if reply.word() == "UNCERTAIN":
         return UNCERTAIN
-    if reply.word() in REFUSALS or reply.word() in PROVOKED_REFUSALS or FULL in reply:
+    if reply.word() in (*REFUSALS, *PROVOKED_REFUSALS) or any(text in reply for text in SIBLING_REFUSALS):
         return REFUSED
     raise Failed(f"unexpected error reply: {reply}")
 

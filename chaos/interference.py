@@ -18,6 +18,7 @@ def databases_of(run):
     """Return the databases in which the clients of a run have keys."""
     databases = {run.chaos.nodes[0].database}
     databases |= {regional.DATABASE} if run.load.regional else set()
+    databases |= {number for service in run.load.services for number in service.database_numbers}
     return databases | (set(copy_load.DATABASES[1:]) if run.chaos.copies else set())
 
 

@@ -57,6 +57,7 @@ STEPS = {
     "hang-disk": ("hang-disk NODES", "Make the disk stop responding."),
     "fill-disk": ("fill-disk NODES", "Take away all free disk space."),
     "flip-bit": ("flip-bit NODES", "Change one bit in a data file. `heal` runs `ringfort repair`."),
+    "wipe": ("wipe NODES", "Delete all data of nodes that are down. They rebuild when they start."),
     "compact": ("compact NODES", "Rewrite the data files. A node must repair a changed bit that it finds in this way."),
     "burst": ("burst NODES [connections COUNT]", "Send as many requests as the nodes take, until `heal`."),
     "join": ("join NODES", "Start new nodes, which begin to join."),
@@ -166,7 +167,7 @@ class Plan:
     zones: dict = dataclasses.field(default_factory=dict)  # Node index -> name.
     workloads: list = dataclasses.field(default_factory=list)  # See services.py.
     data_size: int = 0
-    workload_line: int = 0  # Of `workload` or `data`.
+    workload_line: int = 0  # Of a `workload` or `data` that needs transactions.
     conditions: list = dataclasses.field(default_factory=list)  # The steps of `always`.
     steps: list = dataclasses.field(default_factory=list)
 
@@ -519,7 +520,11 @@ class Reader:
         if not words or not set(words) <= WORKLOADS.keys():
             raise self.wrong_form()
         self.plan.workloads = list(dict.fromkeys(self.plan.workloads + words))
-        self.plan.workload_line = self.line.number
+        for workload in map(WORKLOADS.get, words):
+            self.plan.options.update(workload.options)
+            self.plan.option_lines.update(dict.fromkeys(workload.options, self.line.number))
+            if workload.needs_transactions:
+                self.plan.workload_line = self.line.number
         self.plan.needs.add("workloads")
 
     def read_data(self, words):
@@ -673,6 +678,15 @@ class Reader:
         return (nodes,)
 
     read_compact = read_flip_bit
+
+    def read_wipe(self, words):
+        nodes = self.nodes(words, (DOWN,))
+        self.refuse(nodes, self.hung | self.full, "has a hung or full disk; `heal` first")
+        self.refuse(nodes, self.leaving, "is leaving; choose a node that stays")
+        if self.plan.begins == 1 or max(nodes) >= self.plan.begins:
+            raise Mistake("only a node that has started the cluster with others can rebuild; use `replace` instead")
+        self.plan.needs.add("wipe")
+        return (nodes,)
 
     def cut_from_clients(self):
         return {index for pair in self.cuts if CLIENTS in pair for index in pair}

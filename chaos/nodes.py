@@ -163,6 +163,13 @@ class LabNode(ChaosNode):
         wait_until(handles_signal, f"{self.name} has started", START_S)
         super().terminate(*seconds)
 
+    def wipe(self):
+        """Empty the data directory, which may be a mount point, and remove the commit marker."""
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(note_of(self.directory))
+        for entry in list(os.scandir(self.directory)):
+            (shutil.rmtree if entry.is_dir() else os.unlink)(entry.path)
+
     def freeze(self):
         """Suspend the process with the cgroup freezer, which sends no signal."""
         if self.freezer is None:

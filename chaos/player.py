@@ -41,6 +41,7 @@ NODE_METHODS = {
     "hang-disk": ["hang_disk"],
     "fill-disk": ["fill_disk"],
     "flip-bit": ["flip_bit"],
+    "wipe": ["wipe"],
     "compact": ["compact"],
     "join": ["join"],
     "leave": ["leave"],

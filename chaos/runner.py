@@ -118,7 +118,7 @@ def run_script(
     has_transactions = not consistency.allows_stale()  # A `quorum` database rejects them.
     timeout = 3.0 * slowdown
     workloads, data_size = (script.plan.workloads, script.plan.data_size) if script.plan else ((), 0)
-    if "workloads" in script.needs and not has_transactions:
+    if script.plan and script.plan.workload_line and not has_transactions:
         raise CannotBuild("`workload` and `data` need transactions, so they cannot run at the level `quorum`")
     pace_s *= 5 if "copies" in script.needs or workloads else 1  # Leave CPU for the further clients.
     with Gateway(cluster, script.needs) as gateway:

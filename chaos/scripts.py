@@ -45,6 +45,10 @@ class Script:
         self.description = function.__doc__.strip().splitlines()[0]
         self.plan = None  # Of a script file, with its options and the places of its nodes.
 
+    def has_options(self):
+        """Return whether it sets options, with which those of --option can conflict."""
+        return bool(self.regions or self.plan and self.plan.options)
+
 
 class FileScript(Script):
     """A script file, checked for one size of the cluster and one seed. See read_plan for the arguments and errors."""

@@ -19,9 +19,16 @@ class Workload:
     clients = ()
     finding = None  # The Finding about the workload's data.
     recovery = None  # The Finding that gets the aftereffects() which do not end.
+    needs_transactions = True  # In the database of the tool's other keys.
+    may_get_errors = False  # Even at a node without a fault.
+    options = {}  # Those that the nodes need.
+    database_numbers = ()  # The further databases that have its keys.
 
     def prepare(self, write):
         """Pass the first data to write(commands), which may repeat them. The clients have not started."""
+
+    def on_healed(self, chaos):
+        """Examine the cluster, which has just become healthy after a `heal`. The clients are running."""
 
     def aftereffects(self, members, since):
         """Describe what is still wrong at the nodes `members`, which have had no fault from the time `since` on."""

@@ -15,6 +15,7 @@ from chaos.abandon import Abandon
 from chaos.archive import Archive
 from chaos.client import OK, UNCERTAIN, UNREACHED, Session, answered_between
 from chaos.collection_load import Collections
+from chaos.mixed import Mixed
 from chaos.multiplexing import SharedConnections
 from chaos.records import Causal, Counter, Members, Registers, Sequence
 from chaos.regional import Regional
@@ -31,6 +32,7 @@ WORKLOADS = {
     "shared-connections": SharedConnections,
     "abandon": Abandon,
     "monitor": Monitor,
+    "mixed": Mixed,
 }
 HOMES_PER_NODE = 2
 ROAMERS = 2

@@ -2,6 +2,7 @@
 # network namespaces, and fail with an explanation on a machine that does not allow them.
 python_test(chaos_report report_test.py $<TARGET_FILE:check_history>)
 python_test(chaos_traffic traffic_test.py)
+python_test(chaos_mixed mixed_test.py)
 if(TARGET ringfort)
   python_test(chaos_smoke smoke.py $<TARGET_FILE:ringfort> $<TARGET_FILE:check_history>)
   python_test(chaos_users users_test.py $<TARGET_FILE:ringfort> $<TARGET_FILE:check_history>)

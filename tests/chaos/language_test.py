@@ -38,6 +38,8 @@ MISTAKES = [
     ("kill n1; pause n1", 2, "n1 is down"),
     ("kill n1; heal; start n1", 3, "n1 is running"),
     ("repeat 2; kill n1; end", 2, "n1 is down"),
+    ("wipe n1", 1, "needs a node that is down"),
+    ("nodes 3; join n4; kill n4; wipe n4", 4, "use `replace`"),
     ("hang-disk n1; stop n1", 2, "hung disk"),
     ("nodes 4; remove n1", 2, "needs a node that is down"),
     ("nodes 4; leave n1; settle; kill n1", 4, "no longer in the cluster"),
@@ -177,6 +179,8 @@ def weak_quorums_imply_their_level(ringfort):
         ("option r 1; option w 1; wait", (), (0, True)),
         ("wait", ("--option", "r=1", "--option", "w=1"), (0, True)),
         ("option sloppy-quorum yes; wait", (), (0, True)),
+        ("workload mixed; option r 1; option w 1; wait", (), (2, False)),
+        ("workload mixed; option sloppy-quorum yes; wait", (), (0, False)),
         ("workload jobs; option r 1; option w 1; wait", (), (2, False)),
         ("option r 1; option w 3; wait", (), (0, False)),
         ("option consistency linearizable; option r 1; wait", (), (2, False)),
@@ -189,6 +193,14 @@ def options_are_checked_for_the_regions_of_a_built_in_script(ringfort):
     status, output = exit_of([ringfort, "chaos", "--dry-run", "split-regions", "--option", "r=1"])
     check(status == 2 and "use db.N.r" in output, output)
     status, output = exit_of([ringfort, "chaos", "--dry-run", "split-regions", "--option", "db.0.r=5"])
+    check_equal(status, 0, f"the exit status after {output}")
+
+
+def weak_quorums_do_not_prevent_a_run_of_all_scripts(ringfort):
+    weak = ("--option", "r=1", "--option", "w=1")
+    status, output = exit_of([ringfort, "chaos", "--dry-run", "dynamo", *weak])
+    check(status == 2 and "database 9" in output, output)
+    status, output = exit_of([ringfort, "chaos", "--dry-run", *weak])
     check_equal(status, 0, f"the exit status after {output}")
 
 
@@ -221,6 +233,7 @@ def body():
         the_server_checks_the_options,
         weak_quorums_imply_their_level,
         options_are_checked_for_the_regions_of_a_built_in_script,
+        weak_quorums_do_not_prevent_a_run_of_all_scripts,
         a_message_has_no_control_characters,
         minutes_must_be_a_duration,
         the_manual_has_every_line,
