@@ -249,6 +249,9 @@ add_test(NAME format COMMAND ${CMAKE_SOURCE_DIR}/tools/format.sh)
 busy(60 format)
 add_test(NAME format_changed COMMAND ${CMAKE_SOURCE_DIR}/tools/format.sh --changed) # For the short suite.
 python_test(format_negative tools/format_test.py)
+python_test(lint tools/lint.py ${CMAKE_BINARY_DIR})
+python_test(lint_negative tools/lint_test.py ${CMAKE_BINARY_DIR})
+busy(40 lint)
 python_test(python_style tools/python_style.py)
 busy(60 python_style)
 python_test(python_style_changed tools/python_style.py --changed) # For the short suite.
