@@ -56,6 +56,9 @@ void apply_object(struct data_call *call)
     const struct data_key key = data_get(call, call->argv[2], 0);
     bool is_small_string = key.value.type == VALUE_STRING;
 
+    /* Redis counts this lookup, but sends no "keymiss" event for it. */
+    call->context->hits += key.found;
+    call->context->misses += !key.found;
     if (!key.found) {
         reply_null(call->reply);
     } else if (call->command->variant == OBJECT_ENCODING) {
