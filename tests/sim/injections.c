@@ -256,6 +256,7 @@ static void inject_expired(struct sim *sim, struct sim_key *key, const struct ex
             storage_put(storage, STORAGE_DATA, stored, buf_bytes(&changed));
         } else {
             storage_delete(storage, STORAGE_DATA, stored);
+            storage_delete(storage, STORAGE_DATA, key_of_payload(&sim->invariants.arena, stored));
         }
         enum err err = storage_commit(storage);
         ASSERT(err == OK);
