@@ -213,9 +213,11 @@ static void drop(struct pubsub_bus *bus, uint16_t member, enum channel_kind kind
     if (connection_of(bus, member) == NULL || losses->concerns_all || MUTANT(lost_message_untold)) {
         return;
     }
-    uint64_t hash = hash_seeded(channel, bus->subscribers->seed + (uint64_t)kind);
-    if (hash == losses->last_hash && now_ns == losses->last_ns) {
-        return;
+    uint64_t hash = hash_seeded(channel, bus->subscribers->seed + now_ns + (uint64_t)kind);
+    for (size_t i = 0; i < ARRAY_COUNT(losses->told); i++) {
+        if (losses->told[i] == hash) {
+            return;
+        }
     }
     if (bus->links->peers[member].acked_ns > losses->begun_ns) {
         losses->size = 0;
@@ -224,8 +226,7 @@ static void drop(struct pubsub_bus *bus, uint16_t member, enum channel_kind kind
     bool is_wanted = subscribers_may_receive(bus->subscribers, member, kind, channel);
     if (losses->size < (is_wanted ? NOTICES_SIZE_MAX : NOTICES_SIZE_MAX / 2)) {
         losses->size += channel.size + BODY_OVERHEAD;
-        losses->last_hash = hash;
-        losses->last_ns = now_ns;
+        losses->told[losses->told_count++ % ARRAY_COUNT(losses->told)] = hash;
         send_notice(bus, member, (struct control_publish_lost){kind, channel});
     } else if (is_wanted) {
         losses->concerns_all = true;

@@ -55,7 +55,7 @@ struct pubsub_unwanted {
 
 /* What one member is told of the messages that were dropped for it. */
 struct pubsub_losses {
-    uint64_t last_hash, last_ns; /* The channel of the last notice, and its time. */
+    uint64_t told[16], told_count; /* Hashes of the channel and the time of the last notices. */
     uint64_t size, begun_ns; /* Of the notices since that time, which no PONG has followed yet. */
     uint64_t untold_ns;      /* When a message without a known subscriber last got no notice. */
     bool concerns_all;       /* A notice for all channels is due. */
