@@ -29,6 +29,7 @@ enum cluster_query_kind {
     CLUSTER_QUERY_TRANSACTION, /* `transaction` -> struct txn_result */
     CLUSTER_QUERY_LIST,        /* `list`, for one page of keys -> struct list_result */
     CLUSTER_QUERY_COUNT,       /* `count`, of all keys -> struct count_result */
+    CLUSTER_QUERY_RANGE_LOCK,  /* `range_lock`, of a flush -> struct range_result */
     CLUSTER_QUERY_CHANGES,     /* `changes`, of a consumer or backup -> struct changes_result */
     CLUSTER_QUERY_LOG,         /* `log`, of this node -> struct log_page */
     CLUSTER_QUERY_FLUSHED,     /* `flushed`, to this node -> struct encoded_reply */
@@ -50,6 +51,7 @@ struct cluster_query {
         const struct txn_request *transaction;
         const struct list_query *list;
         struct count_query count;
+        const struct range_lock_query *range_lock;
         const struct changes_query *changes;
         const struct log_query *log;
         const struct kept_request *flushed;

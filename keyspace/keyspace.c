@@ -61,8 +61,8 @@ struct keyspace *keyspace_new(const struct options *config, const struct quorum_
     txn_protocol_init(&keyspace->txn, &keyspace->rounds, &keyspace->coordinator);
     txn_scheduler_init(&keyspace->scheduler, &keyspace->vnode.vnodes, &keyspace->coordinator,
                        &keyspace->txn);
-    key_scans_init(&keyspace->key_scans, &keyspace->vnode, &keyspace->coordinator);
-    dbsize_init(&keyspace->dbsize, &keyspace->vnode);
+    key_scans_init(&keyspace->key_scans, &keyspace->vnode, &keyspace->txn);
+    dbsize_init(&keyspace->dbsize, &keyspace->vnode, &keyspace->txn);
     change_source_init(&keyspace->change_source, &keyspace->coordinator);
     consumers_init(&keyspace->consumers, &keyspace->vnode, &keyspace->change_source);
     store_epochs_init(&keyspace->store_epochs, &keyspace->vnode, &keyspace->rounds);
@@ -307,6 +307,9 @@ void keyspace_query(struct keyspace *keyspace, struct now now, const struct clus
         break;
     case CLUSTER_QUERY_COUNT:
         dbsize_start(&keyspace->dbsize, query->count, query->waiter);
+        break;
+    case CLUSTER_QUERY_RANGE_LOCK:
+        txn_scheduler_lock_range(&keyspace->scheduler, query->range_lock, query->waiter);
         break;
     case CLUSTER_QUERY_CHANGES:
         consumers_start(&keyspace->consumers, query->changes, query->waiter);

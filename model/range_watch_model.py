@@ -29,7 +29,16 @@ from typing import Callable, Iterator, NamedTuple, Optional
 
 import states
 
-MUTANTS = ("writes_ignored", "one_confirms", "locks_ignored", "restart_ignored", "dispute_ignored", "votes_beside_lock", "no_wait", "not_confirmed")
+MUTANTS = (
+    "writes_ignored",
+    "one_confirms",
+    "locks_ignored",
+    "restart_ignored",
+    "dispute_ignored",
+    "votes_beside_lock",
+    "no_wait",
+    "not_confirmed",
+)
 NODES = (0, 1, 2)
 QUORUMS = tuple(itertools.combinations(NODES, 2))
 LISTERS = (0, 1)
@@ -90,7 +99,9 @@ def resolve(state: State, key: str, mutant: Optional[str]) -> Iterator[State]:
             continue
         sees_rename = bool(state.applied & set(quorum))
         if {"a": sees_rename, "b": not sees_rename, "c": bool(state.stored & set(quorum))}[key]:
-            yield state._replace(result=state.result | {key}, stored=state.stored | set(quorum) if key == "c" else state.stored)
+            yield state._replace(
+                result=state.result | {key}, stored=state.stored | set(quorum) if key == "c" else state.stored
+            )
         elif mutant == "dispute_ignored":  # Rule 5.
             yield state
 
@@ -99,7 +110,11 @@ def scanner_steps(state: State, mutant: Optional[str]) -> Iterator[State]:
     plan = [("open", "", node) for node in LISTERS]
     for key in "abc":
         plan += [("list", key, node) for node in LISTERS] + [("merge", key, 0)]
-    plan += [("lock", "", 0)] + [("check", "", node) for node in LISTERS[: 1 if mutant == "one_confirms" else 2]] + [("commit", "", 0)]
+    plan += (
+        [("lock", "", 0)]
+        + [("check", "", node) for node in LISTERS[: 1 if mutant == "one_confirms" else 2]]
+        + [("commit", "", 0)]
+    )
     if state.step == len(plan):
         return
     action, key, node = plan[state.step]
@@ -112,10 +127,14 @@ def scanner_steps(state: State, mutant: Optional[str]) -> Iterator[State]:
         yield from resolve(state, key, mutant)
     elif action == "lock":
         yield state._replace(truth=true_keys(state))
-    elif action == "check" and node in state.held and (node not in locked(state) or mutant == "locks_ignored"):  # Rules 2 and 3.
+    elif (
+        action == "check" and node in state.held and (node not in locked(state) or mutant == "locks_ignored")
+    ):  # Rules 2 and 3.
         yield state
     elif action == "commit" and state.result != state.truth:
-        yield state._replace(violation=f"a transaction has listed {sorted(state.result)} in place of {sorted(state.truth)}")
+        yield state._replace(
+            violation=f"a transaction has listed {sorted(state.result)} in place of {sorted(state.truth)}"
+        )
 
 
 def scan_steps(state: State, mutant: Optional[str]) -> Iterator[State]:
@@ -136,7 +155,9 @@ def flush_steps(state: State, mutant: Optional[str]) -> Iterator[State]:
         yield after
     for node in NODES:
         if node in state.held:
-            yield state._replace(held=state.held - {node}, granted=state.granted - {node} if state.step else state.granted)
+            yield state._replace(
+                held=state.held - {node}, granted=state.granted - {node} if state.step else state.granted
+            )
         if node not in state.held | state.granted:
             yield state._replace(held=state.held | {node})
         if state.step == 0 and node in state.held and (node not in locked(state) or mutant == "no_wait"):  # Rule 7.
@@ -145,13 +166,17 @@ def flush_steps(state: State, mutant: Optional[str]) -> Iterator[State]:
         yield state._replace(step=1, granted=state.granted & state.held)
     for key in {"a", "b"} - state.flushed if state.step == 1 else ():
         for quorum in QUORUMS:
-            yield state._replace(flushed=state.flushed | {key}, survives=state.survives or (key == "a" and not state.yes & set(quorum)))
+            yield state._replace(
+                flushed=state.flushed | {key}, survives=state.survives or (key == "a" and not state.yes & set(quorum))
+            )
     if len(state.flushed) == 2 and (len(state.granted & state.held) >= 2 or mutant == "not_confirmed"):  # Rule 8.
         if state.survives and len(state.yes) >= 2 and state.rename != "aborted":
             yield state._replace(violation="a renamed key has outlived a flush")
 
 
-def search(steps: Callable[[State, Optional[str]], Iterator[State]], mutant: Optional[str]) -> tuple[int, Optional[str]]:
+def search(
+    steps: Callable[[State, Optional[str]], Iterator[State]], mutant: Optional[str]
+) -> tuple[int, Optional[str]]:
     pending = [State()]
     seen = set(pending)
     while pending:

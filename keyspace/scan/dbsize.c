@@ -12,11 +12,12 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/membership/configuration.h"
-
-#include <string.h>
+#include "ring/slot.h"
+#include "txn/commit/range_watch.h"
 
 enum {
     RETRY_DELAY_NS = 10000000, /* The delay before a retry. */
+    BRIDGED_KEYS_MAX = 200,    /* Listing so many keys takes about as long as a round trip. */
 };
 
 struct count_request {
@@ -26,21 +27,27 @@ struct count_request {
     uint64_t lock_serial;      /* The newest local lock when the request arrived. */
     uint64_t lock_deadline_ns; /* The count does not wait for locks beyond this time. */
     uint64_t sent_ns;
+    /* A member whose disk hangs still answers probes. Those that are awaited at this time count as
+     * having refused, which happens only once. */
+    uint64_t late_ns;
     bool awaits_retry;
     uint16_t partitions[CONFIGURATION_MEMBERS_MAX]; /* By awaited member: one that it counts. */
     bool awaited[CONFIGURATION_MEMBERS_MAX];        /* By member: a response is outstanding. */
     unsigned awaited_count;                         /* The number of those members. */
     uint8_t refusals[CONFIGURATION_MEMBERS_MAX];    /* By member. The counts may wrap around. */
     struct count_result result;
+    struct message_partition_count first[]; /* With a watch, by partition: the first response. */
 };
 
-void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer)
+void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer, struct txn_protocol *protocol)
 {
     *dbsize = (struct dbsize){
         .env = layer->env,
         .vnodes = &layer->vnodes,
         .summary = &layer->summary,
         .locks = &layer->locks,
+        .commit = &layer->commit,
+        .protocol = protocol,
     };
 }
 
@@ -55,10 +62,38 @@ static void add_partition(const struct dbsize *dbsize, struct count_result *sum,
     }
 }
 
+/* Add up the partitions on which the replicas agree. Each run of the others costs the caller a
+ * round trip, so a few keys between two such runs are scanned with them. */
+static void add_undisputed(struct count_request *request, uint32_t partitions_count)
+{
+    bool *disputed = request->query.disputed;
+    uint32_t run_begin = 0;
+    uint64_t run_keys = 0;
+
+    for (uint32_t p = 0; p < partitions_count; p++) {
+        if (!disputed[p] && request->first[p].digest != 0) {
+            run_keys += request->first[p].keys;
+            continue;
+        }
+        if (run_begin == 0 || run_keys > BRIDGED_KEYS_MAX) {
+            request->result.keys[request->query.database] += run_keys;
+            run_begin = p;
+        }
+        while (run_begin <= p) {
+            disputed[run_begin++] = true;
+        }
+        run_keys = 0;
+    }
+    request->result.keys[request->query.database] += run_keys;
+}
+
 static void finish(struct dbsize *dbsize, struct count_request *request, enum outcome outcome)
 {
     ASSERT(outcome != OUTCOME_DONE || request->awaited_count == 0);
     request->result.outcome = outcome;
+    if (request->query.watch != 0) {
+        add_undisputed(request, dbsize->env->options.partitions_count);
+    }
     pending_remove(dbsize->env, &request->pending);
     callback_run(&request->waiter, &request->result);
     mem_free(request);
@@ -118,66 +153,116 @@ static uint32_t candidates_of(const struct dbsize *dbsize, const struct count_re
     const struct replica_list *replicas = &dbsize->env->replicas[partition];
     uint32_t able = counting_replicas(dbsize, partition, request->query.regional);
 
-    return prefer(least_refusing(request, replicas, able), replicas->local);
+    able = least_refusing(request, replicas, able);
+    return request->query.watch != 0 ? able : prefer(able, replicas->local);
 }
 
-/* Start an attempt. The request ends at once if a partition has no quorum, or if all are local. */
+/* Store the members that are to count a partition, and return their number, or -1 if it has no
+ * quorum. With a watch, the number is 0 if the partition must be scanned instead. */
+static int choose_targets(const struct dbsize *dbsize, const struct count_request *request,
+                          uint16_t partition, uint16_t *targets)
+{
+    struct env *env = dbsize->env;
+    const struct count_query *query = &request->query;
+    bool takes_global = !query->regional || query->takes_global;
+    uint32_t able = candidates_of(dbsize, request, partition);
+    uint32_t prompt = prefer(able, ~snitch_avoided_replicas(env, partition, able));
+
+    if (!(takes_global && vnode_has_quorum(dbsize->vnodes, partition)) &&
+        !(query->regional && vnode_has_regional_quorum(dbsize->vnodes, partition))) {
+        return -1;
+    }
+    if (query->watch == 0) {
+        return snitch_choose(env, partition, prompt, 1, targets) == 1 ? 1 : -1;
+    }
+    unsigned r = env->replica_sets[partition].new.r;
+    bool is_moving = env->replicas[partition].old != 0;
+    return !is_moving && snitch_choose(env, partition, prompt, r, targets) == r ? (int)r : 0;
+}
+
+/* A response of this node can end the request. */
+static void send_request(struct dbsize *dbsize, const struct count_request *request,
+                         uint16_t member, const struct buf *partitions)
+{
+    struct message message = {
+        .type = MESSAGE_COUNT,
+        .request = request->pending.id,
+        .count = {.partitions = (const void *)partitions->data,
+                  .partitions_count = (uint32_t)(partitions->size / sizeof(uint16_t)),
+                  .is_durable = request->query.is_durable,
+                  .is_compared = request->query.watch != 0,
+                  .database = request->query.database}};
+
+    range_watch_open(dbsize->protocol, request->query.watch, member);
+    if (member == dbsize->env->options.self) {
+        dbsize_on_request(dbsize, member, &message);
+    } else {
+        send_message(dbsize->env, member, &message);
+    }
+}
+
+/* Append each partition to the lists of the members that are to count it. Return false if one has
+ * no quorum. */
+static bool assign(struct dbsize *dbsize, struct count_request *request, struct buf *assigned)
+{
+    for (uint32_t p = 0; p < dbsize->env->options.partitions_count; p++) {
+        uint16_t targets[QUORUM_REPLICAS_MAX];
+        bool is_wanted = request->query.partitions == NULL || request->query.partitions[p];
+        int count = is_wanted ? choose_targets(dbsize, request, (uint16_t)p, targets) : 0;
+        if (count < 0) {
+            return false;
+        }
+        for (int i = 0; i < count; i++) {
+            request->partitions[targets[i]] = (uint16_t)p;
+            assigned[targets[i]].size_max = SIZE_MAX;
+            buf_put(&assigned[targets[i]], &(uint16_t){(uint16_t)p}, sizeof(uint16_t));
+        }
+        if (request->query.watch != 0) {
+            request->query.disputed[p] = false;
+            request->first[p].digest = 0;
+        }
+    }
+    return true;
+}
+
+/* Start an attempt. The request may end at once. */
 static void start_attempt(struct dbsize *dbsize, struct count_request *request)
 {
     struct env *env = dbsize->env;
-    unsigned members = env->options.members_count;
+    uint16_t members = env->options.members_count, self = env->options.self;
     struct buf *assigned = arena_alloc_zero(&env->step, sizeof(*assigned) * members);
-    bool is_regional = request->query.regional, reachable = true;
-    bool takes_global = !is_regional || request->query.takes_global;
+    bool is_reachable = assign(dbsize, request, assigned);
+    /* A transaction that has already replied may not have been applied here yet. */
+    const struct lock_holder *oldest = locks_oldest(dbsize->locks);
+    bool waits = !request->query.regional && env->now.ns < request->lock_deadline_ns &&
+                 oldest != NULL && oldest->serial <= request->lock_serial;
 
     pending_renumber(env, &request->pending);
     request->awaited_count = 0;
     request->result = (struct count_result){0};
-    memset(request->awaited, 0, members * sizeof(request->awaited[0]));
-    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        if (request->query.partitions != NULL && !request->query.partitions[p]) {
-            continue;
-        }
-        uint16_t target;
-        bool has_quorum = (takes_global && vnode_has_quorum(dbsize->vnodes, (uint16_t)p)) ||
-                          (is_regional && vnode_has_regional_quorum(dbsize->vnodes, (uint16_t)p));
-        uint32_t able = candidates_of(dbsize, request, (uint16_t)p);
-        able = prefer(able, ~snitch_avoided_replicas(env, (uint16_t)p, able));
-        if (!has_quorum || snitch_choose(env, (uint16_t)p, able, 1, &target) != 1) {
-            reachable = false;
-        } else if (target == env->options.self) {
-            add_partition(dbsize, &request->result, (uint16_t)p);
-        } else {
-            request->partitions[target] = (uint16_t)p;
-            assigned[target].size_max = SIZE_MAX;
-            buf_put(&assigned[target], &(uint16_t){(uint16_t)p}, sizeof(uint16_t));
-        }
-    }
-    /* A transaction that has already replied may not have been applied here yet. */
-    const struct lock_holder *oldest = locks_oldest(dbsize->locks);
-    bool waits = !is_regional && env->now.ns < request->lock_deadline_ns && oldest != NULL &&
-                 oldest->serial <= request->lock_serial;
     request->awaits_retry = waits;
     request->sent_ns = env->now.ns;
+    if (request->late_ns != UINT64_MAX) {
+        request->late_ns = env->now.ns + (uint64_t)(request->query.timeout_ms / 3) * NS_PER_MS;
+    }
     pending_wake_at(env, &request->pending,
                     waits ? env->now.ns + RETRY_DELAY_NS : snitch_next_probe_ns(env, env->now.ns));
     for (uint16_t m = 0; m < members; m++) {
-        if (assigned[m].size == 0) {
-            continue;
+        request->awaited[m] = is_reachable && !waits && assigned[m].size > 0;
+        request->awaited_count += request->awaited[m];
+        if (request->awaited[m] && m != self) {
+            send_request(dbsize, request, m, &assigned[m]);
         }
-        if (!waits) {
-            struct message message = {.type = MESSAGE_COUNT,
-                                      .request = request->pending.id,
-                                      .count = {(const void *)assigned[m].data,
-                                                (uint32_t)(assigned[m].size / sizeof(uint16_t))}};
-            request->awaited[m] = true;
-            request->awaited_count++;
-            send_message(env, m, &message);
-        }
-        buf_release(&assigned[m]);
     }
-    if (!reachable || (request->awaited_count == 0 && !waits)) {
-        finish(dbsize, request, reachable ? OUTCOME_DONE : OUTCOME_NO_QUORUM);
+    if (request->awaited[self]) {
+        send_request(dbsize, request, self, &assigned[self]);
+    } else if (!is_reachable || (request->awaited_count == 0 && !waits)) {
+        finish(dbsize, request, is_reachable ? OUTCOME_DONE : OUTCOME_NO_QUORUM);
+    }
+    for (uint16_t m = 0; m < members; m++) {
+        if (assigned[m].size > 0) {
+            buf_release(&assigned[m]);
+        }
     }
 }
 
@@ -192,30 +277,81 @@ static bool can_count(const struct dbsize *dbsize, uint16_t partition)
            mask_has(counting_replicas(dbsize, partition, true /* is_regional */), (unsigned)self);
 }
 
+/* The counts are not exact until the flushed keys have been swept, so the digest is then unknown.
+ */
+static struct message_partition_count describe(const struct dbsize *dbsize, uint16_t partition,
+                                               uint8_t database)
+{
+    uint32_t slots_count = SLOTS_COUNT / dbsize->env->options.partitions_count;
+    struct key_counts counts;
+    uint64_t sum = 0;
+
+    summary_counts(dbsize->summary, partition, &counts);
+    for (uint32_t i = 0; i < slots_count; i++) {
+        sum += dbsize->summary->sums[partition * slots_count + i].all;
+    }
+    bool is_known = dbsize->summary->hidden[partition][database].keys == 0 &&
+                    !summary_has_unreliable(dbsize->summary, partition);
+    return (struct message_partition_count){
+        partition, MIN(counts.keys[database], DATABASE_SIZE_MAX), is_known ? sum | 1 : 0};
+}
+
+static void on_own_count_durable(void *env, const struct durable_waiter *waiter)
+{
+    (void)pending_on_response(env, waiter->member, waiter->message);
+}
+
+/* Deliver a response once the batch `sequence` is durable. */
+static void deliver(struct dbsize *dbsize, uint16_t to, const struct message *response,
+                    uint64_t sequence)
+{
+    if (to != dbsize->env->options.self) {
+        send_when_durable(dbsize->commit, to, response, sequence);
+    } else if (group_commit_may_reveal(dbsize->commit, sequence)) {
+        (void)pending_on_response(dbsize->env, to, response);
+    } else {
+        const struct durable_waiter waiter = {
+            .on_durable = on_own_count_durable, .context = dbsize->env, .member = to};
+        group_commit_wait_with_message(dbsize->commit, sequence, waiter, response);
+    }
+}
+
 void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message)
 {
     struct env *env = dbsize->env;
+    const struct message_count *body = &message->count;
+    uint32_t each_count = body->is_compared ? body->partitions_count : 0;
+    struct message_partition_count *each =
+        ARENA_ARRAY(&env->step, struct message_partition_count, each_count);
     struct count_result subtotal = {0};
     struct message_key_count counts[QUORUM_DATABASES];
     struct message response = {
         .type = MESSAGE_COUNT_RESPONSE, .request = message->request, .count_response = {0}};
 
     ASSERT(message->type == MESSAGE_COUNT);
-    for (uint32_t i = 0; i < message->count.partitions_count; i++) {
-        uint16_t partition = message->count.partitions[i];
-        if (partition >= env->options.partitions_count || !can_count(dbsize, partition)) {
+    for (uint32_t i = 0; i < body->partitions_count; i++) {
+        uint16_t partition = body->partitions[i];
+        if (partition >= env->options.partitions_count ||
+            (from != env->options.self && !can_count(dbsize, partition))) {
             response.count_response.reason = REFUSE_NOT_REPLICA;
             send_message(env, from, &response);
             return;
         }
-        add_partition(dbsize, &subtotal, partition);
+        if (body->is_compared) {
+            each[i] = describe(dbsize, partition, body->database);
+        } else {
+            add_partition(dbsize, &subtotal, partition);
+        }
     }
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         counts[d] = (struct message_key_count){subtotal.keys[d], subtotal.expires[d]};
     }
-    response.count_response.counts = counts;
-    response.count_response.counts_count = QUORUM_DATABASES;
-    send_message(env, from, &response);
+    response.count_response = (struct message_count_response){.counts = counts,
+                                                              .counts_count = QUORUM_DATABASES,
+                                                              .partitions = each,
+                                                              .partitions_count = each_count};
+    bool waits = body->is_durable && !MUTANT(dbsize_counts_unsynced);
+    deliver(dbsize, from, &response, waits ? group_commit_newest(dbsize->commit) : 0);
 }
 
 /* -- The events of a request. */
@@ -225,6 +361,23 @@ static void counts_add(struct count_result *counts, const struct message_count_r
     for (unsigned d = 0; d < QUORUM_DATABASES && d < response->counts_count; d++) {
         counts->keys[d] += response->counts[d].keys;
         counts->expires[d] += response->counts[d].expires;
+    }
+}
+
+static void compare(const struct dbsize *dbsize, struct count_request *request,
+                    const struct message_count_response *response)
+{
+    for (uint32_t i = 0; i < response->partitions_count; i++) {
+        const struct message_partition_count *count = &response->partitions[i];
+        if (count->partition >= dbsize->env->options.partitions_count) {
+            continue;
+        }
+        struct message_partition_count *first = &request->first[count->partition];
+        if (first->digest == 0) {
+            *first = *count;
+        }
+        request->query.disputed[count->partition] |=
+            count->digest == 0 || count->digest != first->digest || count->keys != first->keys;
     }
 }
 
@@ -253,6 +406,10 @@ static void on_response(struct pending_request *pending, uint16_t from,
         return;
     }
     counts_add(&request->result, &message->count_response);
+    if (request->query.watch != 0) {
+        range_watch_rely_on(dbsize->protocol, request->query.watch, from);
+        compare(dbsize, request, &message->count_response);
+    }
     if (--request->awaited_count == 0) {
         finish(dbsize, request, OUTCOME_DONE);
     }
@@ -280,9 +437,14 @@ static void on_wake(struct pending_request *pending)
     struct dbsize *dbsize = pending->context;
     struct count_request *request = request_of(pending);
     struct env *env = dbsize->env;
+    bool is_late = !request->awaits_retry && env->now.ns >= request->late_ns;
 
     for (uint16_t m = 0; m < env->options.members_count; m++) {
-        if (request->awaited[m] && !request->awaits_retry) {
+        if (request->awaited[m] && is_late) {
+            request->refusals[m]++;
+            request->awaits_retry = true;
+            request->late_ns = UINT64_MAX;
+        } else if (request->awaited[m] && !request->awaits_retry && m != env->options.self) {
             snitch_probe(env, m, request->partitions[m]);
             request->awaits_retry = should_replace(dbsize, request, m);
         }
@@ -290,7 +452,8 @@ static void on_wake(struct pending_request *pending)
     if (request->awaits_retry) {
         start_attempt(dbsize, request);
     } else {
-        pending_wake_at(env, pending, snitch_next_probe_ns(env, request->sent_ns));
+        pending_wake_at(env, pending,
+                        MIN(snitch_next_probe_ns(env, request->sent_ns), request->late_ns));
     }
 }
 
@@ -316,10 +479,14 @@ static const struct pending_kind COUNT = {
 void dbsize_start(struct dbsize *dbsize, struct count_query query, struct callback waiter)
 {
     struct env *env = dbsize->env;
-    struct count_request *request = mem_alloc_zero(1, sizeof(*request));
+    size_t count = query.watch != 0 ? env->options.partitions_count : 0;
+    struct count_request *request =
+        mem_alloc_zero(1, sizeof(*request) + count * sizeof(request->first[0]));
 
+    range_watch_widen(dbsize->protocol, query.watch, query.database, (struct bytes){0});
     request->waiter = waiter;
     request->query = query;
+    request->late_ns = query.is_durable ? 0 : UINT64_MAX;
     request->lock_serial = dbsize->locks->serial;
     request->lock_deadline_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * NS_PER_MS;
     pending_add(env, &request->pending, &COUNT, dbsize, env->now.ns + query.timeout_ms * NS_PER_MS);

@@ -8,7 +8,11 @@
 
 #include <string.h>
 
-enum { ENTRY_SIZE = 24 }; /* An upper bound for a message_listed on the wire, without its key. */
+enum {
+    ENTRY_SIZE = 24, /* An upper bound for a message_listed on the wire, without its key. */
+    SOON_MS =
+        2000, /* This covers the difference of two clocks, and the time until a quorum read. */
+};
 
 /* In `keys`, each header is followed by the bytes of its key. */
 struct header {
@@ -199,10 +203,12 @@ bool listing_take_page(struct listing *listing, const struct listing_request *re
     for (size_t offset = 0; offset < cut.offset;) {
         struct header header = header_at(listing, offset);
         struct bytes user = {buf_bytes(&listing->keys).data + offset + sizeof(header), header.size};
-        items[count++] = (struct message_listed){user, header.position,
-                                                 header.state != LISTED_ABSENT, header.type};
+        bool expires_soon = header.expiry_ms != 0 && header.expiry_ms <= request->wall_ms + SOON_MS;
+        items[count++] = (struct message_listed){
+            user, header.position, header.state != LISTED_ABSENT, header.type, expires_soon};
         if (header.state == LISTED_IN_DOUBT) {
-            items[count++] = (struct message_listed){user, header.position, false, header.type};
+            items[count++] =
+                (struct message_listed){user, header.position, false, header.type, false};
         }
         offset += sizeof(header) + header.size;
     }

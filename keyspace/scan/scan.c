@@ -3,6 +3,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "base/glob.h"
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "keyspace/scan/listing.h"
@@ -22,6 +23,8 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
+#include "txn/commit/protocol.h"
+#include "txn/commit/range_watch.h"
 
 #include <stdlib.h>
 
@@ -53,6 +56,7 @@ struct scan_candidate {
     unsigned full_copies; /* The number of those that are not joining. */
     bool disputed;        /* A replica lists the key as deleted, or the types differ. */
     uint8_t type;         /* enum value_type. */
+    bool expires_soon;    /* On a replica that lists it as live. */
     bool accepted;        /* The key belongs in the result. */
 };
 
@@ -127,17 +131,22 @@ static void page_verify(struct key_scans *scans, struct scan_request *request);
 
 /* -- Choosing replicas. */
 
-/* Return the replicas that must list a partition for `query`: those that a GET would need. */
+/* Return the replicas that must list a partition for `query`: those that a GET would need. The
+ * replicas that watch a range must also include a voter of every transaction. */
 static struct tally quorum_of(const struct env *env, const struct list_query *query,
                               uint16_t partition)
 {
-    const struct round_options options = {.partition = partition,
-                                          .r = query->r,
-                                          .may_lower = !query->regional,
-                                          .scope = query->regional ? ROUND_REGIONAL : ROUND_GLOBAL,
-                                          .client_member = env->options.self};
+    struct round_options options = {.partition = partition,
+                                    .r = query->r,
+                                    .may_lower = !query->regional,
+                                    .scope = query->regional ? ROUND_REGIONAL : ROUND_GLOBAL,
+                                    .client_member = env->options.self};
     struct tally r, w;
 
+    if (query->watch != 0 && query->regional) {
+        options.scope = ROUND_GLOBAL_AND_REGIONAL;
+        options.r = 0;
+    }
     quorum_sizes_compute(env, &options, &r, &w);
     return r;
 }
@@ -264,7 +273,7 @@ static struct scan_part *first_part(const struct scan_request *request)
 }
 
 void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
-                    struct coordinator *coordinator)
+                    struct txn_protocol *protocol)
 {
     *scans = (struct key_scans){
         .env = layer->env,
@@ -272,7 +281,8 @@ void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
         .vnodes = &layer->vnodes,
         .summary = &layer->summary,
         .locks = &layer->locks,
-        .coordinator = coordinator,
+        .coordinator = protocol->coordinator,
+        .protocol = protocol,
     };
     local_scans_init(scans);
 }
@@ -393,11 +403,11 @@ static void send_to_targets(struct key_scans *scans, struct scan_part *part)
         message.scan.count_max =
             MIN(message.scan.count_max, total / scan_batch_awaited_count(part->batch));
         message.scan.omits_absent = true;
-        scan_batch_send(part->batch, &message);
+        scan_batch_send(part->batch, &message, query->watch);
     } else {
         for (unsigned i = 0; i < part->targets_count; i++) {
             message.scan.omits_absent = !mask_has(part->joining, i);
-            key_scan_request_page(scans, part->targets[i], &message);
+            key_scan_request_page(scans, part->targets[i], &message, query->watch);
         }
     }
     tracer_leave(&scans->env->tracer, outer);
@@ -578,6 +588,8 @@ void key_scan_start(struct key_scans *scans, const struct list_query *query, str
     scans->requests_count++;
     uint32_t share = MAX(SHARED_KEYS / scans->requests_count, (uint32_t)SCAN_COUNT_MIN);
 
+    range_watch_widen(scans->protocol, query->watch, query->database,
+                      glob_literal_prefix(query->pattern));
     arena_init(&request->arena, 4096);
     list_init(&request->parts);
     request->waiter = waiter;
@@ -682,8 +694,14 @@ static void on_verified(void *context, uint64_t token, const void *answer)
         finish(scans, request, result->outcome, result->needed, result->got);
         return;
     }
-    request->candidates[index].accepted = result->found;
-    request->candidates[index].type = result->type;
+    /* The replica that has listed the key may have a write that is still on its way to the others,
+     * or may have missed a delete. Its watch would then not notice that the key is created. */
+    struct scan_candidate *candidate = &request->candidates[index];
+    if (!result->found && !candidate->expires_soon) {
+        range_watch_break(scans->protocol, request->query.watch);
+    }
+    candidate->accepted = result->found;
+    candidate->type = result->type;
     if (--request->verifying == 0) {
         page_verify(scans, request);
     }
@@ -773,6 +791,7 @@ static void collect_candidates(struct scan_request *request, struct scan_part *p
                     .live = item->live,
                     .full_copies = item->live && !mask_has(part->joining, i),
                     .disputed = !item->live,
+                    .expires_soon = item->expires_soon,
                     .type = item->type,
                 };
             }
@@ -784,6 +803,7 @@ static void collect_candidates(struct scan_request *request, struct scan_part *p
         if (last != NULL && bytes_equal(last->user, request->candidates[i].user)) {
             last->live += request->candidates[i].live;
             last->full_copies += request->candidates[i].full_copies;
+            last->expires_soon |= request->candidates[i].expires_soon;
             last->disputed |=
                 request->candidates[i].disputed || last->type != request->candidates[i].type;
         } else {
@@ -924,6 +944,7 @@ static void on_page(struct pending_request *pending, uint16_t from, const struct
         struct scan_page *page = &part->pages[i];
         if (part->targets[i] == from && !page->received) {
             struct message *copy = message_copy(response, &part->arena);
+            range_watch_rely_on(scans->protocol, part->request->query.watch, from);
             *page = (struct scan_page){.received = true,
                                        .position_end = copy->scan_page.position_end,
                                        .listed = copy->scan_page.listed,
@@ -1074,8 +1095,10 @@ static void batch_end(struct key_scans *scans, struct scan_part *part)
 static void on_batch_page(struct pending_request *pending, uint16_t from,
                           const struct message *response)
 {
+    struct key_scans *scans = pending->context;
     struct scan_part *part = part_of(pending);
 
+    range_watch_rely_on(scans->protocol, part->request->query.watch, from);
     if (!scan_batch_on_page(part->batch, from, &response->scan_page) ||
         scan_batch_awaited_count(part->batch) == 0) {
         batch_end(pending->context, part);

@@ -14,6 +14,9 @@
  * replica refuses while it catches up, or if its placement differs. Other replicas are then tried,
  * and finally all of them again after a delay, so a SCAN does not fail because partitions move.
  *
+ * In a transaction, each replica is told to watch the range before it is asked for a page
+ * (txn/commit/range_watch.h).
+ *
  * A position is slot << 32 | key hash. */
 #pragma once
 
@@ -29,6 +32,7 @@ struct locks;
 struct list_query;
 struct message;
 struct summary;
+struct txn_protocol;
 struct vnode_layer;
 struct vnodes;
 
@@ -40,6 +44,7 @@ struct key_scans {
     struct summary *summary;
     struct locks *locks;
     struct coordinator *coordinator;
+    struct txn_protocol *protocol;
 
     uint32_t requests_count;
     uint32_t parts_ahead; /* The pages in flight beyond the first of each request. */
@@ -54,7 +59,7 @@ struct key_scans {
 
 /* Initialize the module. All arguments must outlive it. */
 void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
-                    struct coordinator *coordinator);
+                    struct txn_protocol *protocol);
 /* Free all requests and local scans without a callback. */
 void key_scans_release(struct key_scans *scans);
 /* Start listing keys. The query is copied. `waiter` receives a struct list_result,

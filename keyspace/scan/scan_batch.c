@@ -75,7 +75,7 @@ static struct scan_partitions partitions_of(const struct scan_batch *batch, uint
                                     (uint32_t)(array->size / sizeof(uint16_t))};
 }
 
-void scan_batch_send(struct scan_batch *batch, const struct message *request)
+void scan_batch_send(struct scan_batch *batch, const struct message *request, uint64_t watch)
 {
     struct message message = *request;
 
@@ -86,7 +86,7 @@ void scan_batch_send(struct scan_batch *batch, const struct message *request)
         if (partitions.count > 0) {
             message.scan.partitions = partitions.items;
             message.scan.partitions_count = partitions.count;
-            key_scan_request_page(batch->scans, member, &message);
+            key_scan_request_page(batch->scans, member, &message, watch);
         }
     }
 }

@@ -27,8 +27,8 @@ unsigned scan_batch_awaited_count(const struct scan_batch *batch);
 /* Return true if `member` is one of them. */
 bool scan_batch_awaits(const struct scan_batch *batch, uint16_t member);
 /* Send each member `request`, a MESSAGE_SCAN, with its partitions. No response arrives during the
- * call. */
-void scan_batch_send(struct scan_batch *batch, const struct message *request);
+ * call. `watch` is that of the struct list_query. */
+void scan_batch_send(struct scan_batch *batch, const struct message *request, uint64_t watch);
 /* Copy a response, unless none is awaited from that member. Return false if the batch must end:
  * the member refuses, its page makes no progress, or the pages together take too much memory. */
 MUST_CHECK bool scan_batch_on_page(struct scan_batch *batch, uint16_t from,

@@ -30,6 +30,7 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
+#include "txn/commit/range_watch.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -717,8 +718,10 @@ static void read_when_unlocked(struct key_scans *scans, uint16_t from,
     }
 }
 
-void key_scan_request_page(struct key_scans *scans, uint16_t member, struct message *message)
+void key_scan_request_page(struct key_scans *scans, uint16_t member, struct message *message,
+                           uint64_t watch)
 {
+    range_watch_open(scans->protocol, watch, member);
     if (member == scans->env->options.self) {
         read_when_unlocked(scans, QUORUM_MEMBER_NONE, message);
     } else {

@@ -25,8 +25,10 @@ void local_scans_release(struct key_scans *scans);
  * request with an invalid range is ignored. */
 void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *message);
 /* Send a MESSAGE_SCAN with a valid range to `member`, which may be this node. The page arrives as a
- * response once its data is durable, and only after this function has returned. */
-void key_scan_request_page(struct key_scans *scans, uint16_t member, struct message *message);
+ * response once its data is durable, and only after this function has returned. `watch` is that of
+ * the struct list_query. */
+void key_scan_request_page(struct key_scans *scans, uint16_t member, struct message *message,
+                           uint64_t watch);
 /* Return true if a valid position lies in one of `partitions`. */
 bool key_scan_includes(const struct key_scans *scans, struct scan_partitions partitions,
                        uint64_t position);

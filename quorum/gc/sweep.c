@@ -212,7 +212,8 @@ static void notify_collected(struct sweep *sweep, struct bytes key, const struct
 {
     for (uint32_t i = 0; i < before->versions_count; i++) {
         if (object_find(after, before->versions[i].dot) == NULL) {
-            vnodes_notify_collected(sweep->vnodes, key, &before->versions[i]);
+            vnodes_notify_collected(sweep->vnodes, key, &before->versions[i],
+                                    sweep->env->now.wall_ms);
         }
     }
 }

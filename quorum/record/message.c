@@ -296,6 +296,7 @@ bool message_is_awaited(const struct message *message)
     case MESSAGE_TXN_RECORD:
     case MESSAGE_TXN_RESULT:
     case MESSAGE_TXN_RESERVE:
+    case MESSAGE_TXN_RANGE: /* The request that it precedes must not arrive without it. */
     case MESSAGE_TXN_PROMISE:
     case MESSAGE_PROBE:
     case MESSAGE_UPLOAD_END: /* The receiver would keep the value for ever. */

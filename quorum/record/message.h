@@ -65,6 +65,9 @@ enum transit_cause {
     TRANSIT_LOCK,     /* The commit of another transaction, which holds a lock. */
 };
 
+/* What a MESSAGE_TXN_RANGE asks for. */
+enum range_action { RANGE_OPEN, RANGE_RENEW, RANGE_CHECK, RANGE_CLOSE };
+
 /* What a read request does about the locks of transactions on its key. */
 enum read_locks {
     READ_AWAITS_LOCKS, /* It waits for the exclusive ones, because its result shows the value. */

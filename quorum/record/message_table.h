@@ -84,7 +84,8 @@ STRUCT(message_listed, true,
     FIELD_BYTES(1, user, .max = KEY_USER_MAX) /* The key as the client sent it. */
     FIELD_NUMBER(2, uint64_t, position)
     FIELD_NUMBER(3, bool, live)               /* False if the replica has no live value. */
-    FIELD_NUMBER(4, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */)
+    FIELD_NUMBER(4, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */
+    FIELD_NUMBER(5, bool, expires_soon) /* A quorum read may find that it has expired. */)
 
 /* A partition that a member is catching up. */
 STRUCT(message_catching_up, true,
@@ -107,6 +108,12 @@ STRUCT(message_report_digest, true,
 STRUCT(message_key_count, true,
     FIELD_NUMBER(1, uint64_t, keys)
     FIELD_NUMBER(2, uint64_t, expires) /* Those with a TTL. */)
+
+/* The keys of one database in one partition, for a comparison with other replicas. */
+STRUCT(message_partition_count, true,
+    FIELD_NUMBER(1, uint16_t, partition)
+    FIELD_NUMBER(2, uint64_t, keys, .max = DATABASE_SIZE_MAX)
+    FIELD_NUMBER(3, uint64_t, digest) /* Of all values of the partition; 0: unknown. */)
 
 /* The size of one database in one partition. The limits keep the sums from overflowing. */
 STRUCT(message_size, true,
@@ -511,13 +518,17 @@ MESSAGE(28, SCAN_PAGE, scan_page, NO_KEY, EPOCH_ANY,
 /* DBSIZE: asks for the key counts of some partitions. */
 MESSAGE(29, COUNT, count, NO_KEY, EPOCH_ANY,
         dbsize_on_request, &keyspace->dbsize, true,
-    FIELD_NUMBERS(1, uint16_t, partitions))
+    FIELD_NUMBERS(1, uint16_t, partitions)
+    FIELD_NUMBER(2, bool, is_durable)  /* The response waits until what it counts is durable. */
+    FIELD_NUMBER(3, bool, is_compared) /* It lists each partition. From feature level 4. */
+    FIELD_NUMBER(4, uint8_t, database, .max = QUORUM_DATABASES - 1) /* That of this list. */)
 
 /* DBSIZE: the sum of the requested counts. */
 MESSAGE(30, COUNT_RESPONSE, count_response, NO_KEY, EPOCH_ANY,
         pending_on_response, &keyspace->env, true,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
-    FIELD_LIST(2, message_key_count, counts)                /* By database. */)
+    FIELD_LIST(2, message_key_count, counts)                /* By database. */
+    FIELD_LIST(3, message_partition_count, partitions))
 
 /* The store epochs that the sender knows. This is the first data message of a connection, and is
  * sent again after each change. */
@@ -717,7 +728,11 @@ MESSAGE(45, TXN_RESERVE, txn_reserve, NO_KEY, EPOCH_NONE,
     FIELD_NUMBER(4, uint32_t, first)      /* The index of the first key of this part. */
     FIELD_NUMBERS(5, uint64_t, hashes, .max = TXN_RESERVE_KEYS_MAX) /* The XXH3 of each key. */
     /* The members that the sender cannot reach. The receiver relays the reservation to them. */
-    FIELD_NUMBERS(6, uint16_t, unreached, .max = CONFIGURATION_MEMBERS_MAX))
+    FIELD_NUMBERS(6, uint16_t, unreached, .max = CONFIGURATION_MEMBERS_MAX)
+    FIELD_NUMBER(7, uint16_t, databases) /* A bit for each that the transaction uses. */
+    /* The keys of these databases that begin with the prefix are reserved too. */
+    FIELD_NUMBER(8, uint16_t, range_databases)
+    FIELD_BYTES(9, range_prefix))
 
 /* Subscribes to the changes of the key. `request` identifies the subscription. */
 MESSAGE(46, SUBSCRIBE, subscribe, KEY, EPOCH_ANY,
@@ -937,6 +952,18 @@ MESSAGE(70, HINT_ANSWER, hint_answer, NO_KEY, EPOCH_ANY,
         hint_query_on_answer, &keyspace->hint_query, true,
     FIELD_NUMBERS(1, uint16_t, partitions)
     FIELD_NUMBER(2, uint64_t, newest_epoch) /* Of any partition, as far as the sender knows. */)
+
+/* A step of the range watch of a scan, or of the range lock of a flush. `request` identifies it.
+ * The response to a check, and to the opening of a lock, is TXN_VOTE. So is the notice that a write
+ * has broken a watch. From feature level 4. */
+MESSAGE(71, TXN_RANGE, txn_range, NO_KEY, EPOCH_NONE,
+        watched_ranges_on_message, &keyspace->txn.voter.ranges, true,
+    /* 0 open, 1 renew and widen, 2 check and close, 3 close. */
+    FIELD_NUMBER(1, enum range_action, action, .max = RANGE_CLOSE)
+    FIELD_NUMBER(2, uint16_t, databases) /* A bit for each. */
+    FIELD_BYTES(3, prefix)               /* Of all keys of the range. */
+    FIELD_NUMBER(4, bool, is_lock)
+    FIELD_NUMBER(5, uint64_t, stamp) /* A check ignores the locks of this attempt of the sender. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -21,6 +21,7 @@ struct list_query {
     bool continues; /* A query for the next page is likely, so the replicas may read ahead. */
     uint32_t timeout_ms;
     uint32_t enough_ms; /* After this time, any progress is returned; 0: half of the timeout. */
+    uint64_t watch;     /* The range watch of a transaction (txn/commit/range_watch.h), or 0. */
 };
 
 /* One page of keys. Everything is borrowed for the duration of the callback. */
@@ -50,10 +51,32 @@ struct count_query {
     /* By partition: whether to count it. NULL counts all, and is required with `is_shared`. The
      * array is borrowed until the result is delivered. */
     const bool *partitions;
+    bool is_durable; /* No write is counted that a crash can still undo. */
+    /* If `watch` is not 0, it is the range watch of a transaction, and only `database` is counted,
+     * by R replicas of each partition. A partition in which they differ is left out, and its
+     * element of `disputed` is set. That array is borrowed like `partitions`. */
+    uint64_t watch;
+    uint8_t database;
+    bool *disputed;
 };
 
 /* The result of DBSIZE, per database: all keys, and keys with a TTL. */
 struct count_result {
     enum outcome outcome;
     uint64_t keys[QUORUM_DATABASES], expires[QUORUM_DATABASES];
+};
+
+/* Takes or releases the range lock of a flush (txn/commit/range_watch.h). */
+struct range_lock_query {
+    uint64_t id;            /* If not 0, this lock is released, and no other field is used. */
+    uint16_t databases;     /* A bit for each. */
+    const bool *partitions; /* By partition: the flush covers it. Borrowed for the call. */
+    uint32_t timeout_ms;
+};
+
+/* The result of such a query, or of the check of a range watch. */
+struct range_result {
+    enum outcome outcome;
+    uint16_t blocking_partition; /* With OUTCOME_BLOCKED. */
+    uint64_t id;                 /* Of a lock that has been taken; 0 if none is needed. */
 };

@@ -2,8 +2,10 @@
  * database in a partition. */
 #include "quorum/vnode/range_tombstone.h"
 
+#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/rank.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/settling.h"
 #include "quorum/vnode/vnodes.h"
@@ -65,9 +67,15 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
     const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
     ASSERT(vnode->range_tombstones_held <= vnodes->range_tombstones_count);
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
+        const struct range_tombstone *range = &vnode->range_tombstones[i];
+        const struct version *top = implied ? object_top(object) : NULL;
+        const struct version before = top != NULL ? *top : (struct version){0};
         /* Some dots may be pinned, so the residual dots are pruned only at the end. */
-        range_tombstone_apply_one(&vnode->range_tombstones[i], &(struct dotset){0}, key, object,
-                                  &vnodes->env->step);
+        range_tombstone_apply_one(range, &(struct dotset){0}, key, object, &vnodes->env->step);
+        if (top != NULL && object_find(object, before.dot) == NULL &&
+            !MUTANT(watch_misses_flushed_key)) {
+            vnodes_notify_collected(vnodes, key, &before, (int64_t)(range->timestamp >> 16));
+        }
     }
     for (uint32_t i = 0; i < vnode->range_tombstones_held && !implied; i++) {
         if (applies(&vnode->range_tombstones[i], key)) {

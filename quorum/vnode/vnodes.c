@@ -371,12 +371,12 @@ void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,
 }
 
 void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,
-                             const struct version *version)
+                             const struct version *version, int64_t wall_ms)
 {
     for (unsigned i = 0; i < vnodes->observers_count; i++) {
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_collected != NULL) {
-            observer->on_collected(observer->context, key, version);
+            observer->on_collected(observer->context, key, version, wall_ms);
         }
     }
 }

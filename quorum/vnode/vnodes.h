@@ -38,8 +38,10 @@ struct vnode_observer {
     void (*on_scrubbed)(void *context, struct bytes key, const struct object *object);
     /* A quarantined record is rewritten from the cache, or deleted if `cached` is NULL. */
     void (*on_discard)(void *context, struct bytes key, const struct object *cached);
-    /* Tombstone GC has removed `version` from a record. */
-    void (*on_collected)(void *context, struct bytes key, const struct version *version);
+    /* `version` has left a record at the Unix time `wall_ms`, by tombstone GC or by a flush. The
+     * event of a flush repeats whenever the record is read, until the sweep has rewritten it. */
+    void (*on_collected)(void *context, struct bytes key, const struct version *version,
+                         int64_t wall_ms);
     /* The partition has a new epoch, with new replicas. */
     void (*on_replicas)(void *context, uint16_t partition);
     /* The vnode has discarded its dot set, and begins to wait for hints: hint_wait.h. */
@@ -78,7 +80,7 @@ void vnodes_notify_scrubbed(const struct vnodes *vnodes, struct bytes key,
 void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,
                            const struct object *cached);
 void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,
-                             const struct version *version);
+                             const struct version *version, int64_t wall_ms);
 void vnodes_notify_replicas(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_replica_reset(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
 void vnodes_notify_replica_excluded(const struct vnodes *vnodes, uint16_t partition,

@@ -168,6 +168,8 @@ struct survey {
     struct invocation waiter;     /* The command that decides whether EXEC must wait. */
     const struct command *misfit; /* A data command that cannot be part of a transaction. */
     uint8_t misfit_database;
+    bool needs_transaction; /* The last data command needs a transaction even if it is the only one.
+                             */
 };
 
 /* Return false with an error in exec->reply if the queue has keys of several slots in cluster mode.
@@ -228,6 +230,11 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
             (in->command->traits.access.writes && !command_adds_data(survey->waiter.command))) {
             survey->waiter = *in;
         }
+        /* A flush by itself is ordered with transactions, and has no limit on its keys. */
+        survey->needs_transaction =
+            in->command->path != PATH_HANDLER ||
+            (!in->command->traits.access.writes &&
+             options_has_transactions(in->clients->options, cursor.database));
         if (!command_fits_transaction(in->command) ||
             (!options_has_transactions(in->clients->options, cursor.database) &&
              command_keys(in->command, in->argv, in->argc).count > 0)) {
@@ -245,8 +252,8 @@ static bool plan(struct invocation *in, struct survey *survey, bool *is_atomic)
     bool is_required = survey->data_count > 1 || in->session->watches.keys.size > 0 ||
                        in->consistency.token.size > 0;
 
-    *is_atomic = is_required || (survey->data_count == 1 && survey->misfit == NULL &&
-                                 survey->waiter.command->path != PATH_HANDLER);
+    *is_atomic = is_required ||
+                 (survey->data_count == 1 && survey->misfit == NULL && survey->needs_transaction);
     if (!*is_atomic) {
         return true;
     }

@@ -38,6 +38,18 @@ static struct nested *nested_of(struct data_context *context)
 
 /* ---- The program ---- */
 
+/* A range can be reserved like a key, so the same limit applies if its user may not write it. */
+static void limit_foreign_range(const struct data_context *context, const struct key_range *range)
+{
+    if (!context->restricted || context->host.acl == NULL || range->databases == 0) {
+        return;
+    }
+    const struct acl_user *user = acl_find(context->host.acl, context->user);
+    if (user == NULL || !acl_may_write_key(user, key_range_prefix(range))) {
+        txn_view_fix_deadline(context->view);
+    }
+}
+
 /* Run the handler of `call`, and return its reply. The caller releases the buffer. Unless
  * `is_internal`, the reply lists only what the program's user may see. */
 static struct buf *await_reply(const struct data_call *call, bool is_internal)
@@ -53,6 +65,7 @@ static struct buf *await_reply(const struct data_call *call, bool is_internal)
         data_suspend(context);
     }
     ASSERT(reply->size > 0);
+    limit_foreign_range(context, &nested->shared.scanned);
     if (nested->shared.has_failed) {
         ASSERT(reply->size > strlen("-\r\n"));
         data_abort(context, (struct bytes){reply->data + 1, reply->size - strlen("-\r\n")});
@@ -149,6 +162,8 @@ static int64_t count_change(struct data_call *call, bool *is_known)
         } else if (!entry->loaded && !is_flushed) {
             *is_known = false;
             txn_view_prefetch(context->view, entry->key);
+        } else if (!is_flushed) {
+            txn_view_validate(context->view, i); /* The copy that was loaded may be stale. */
         }
     }
     return change;

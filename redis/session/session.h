@@ -133,6 +133,7 @@ struct session_mode {
 struct session_nested {
     struct txn_overlay overlay; /* Has the view. */
     int64_t keys_change;        /* What DBSIZE adds to the number of committed keys. */
+    struct key_range scanned;   /* What the program's scans have had watched. */
     bool has_failed;            /* The reply is an error that must abort the transaction. */
     const struct bytes *user;   /* The user who gets the reply, or NULL if nothing is hidden. */
     /* What key_scan.c has learned from the earlier SCANs of the program. */

@@ -427,6 +427,11 @@
     X(tracking_renews_blindly, 0, "a renewal counts only if all requests have arrived")            \
     X(tracking_announces_early, 0, "BCAST announces a write only when quorum reads see it")        \
     X(tracking_overtakes_reply, 0, "an invalidation follows the reply that it invalidates")        \
+    X(range_watch_ignores_writes, 3, "a key that is created or deleted breaks a range watch")      \
+    X(range_watch_ignores_locks, 3, "a range watch is not confirmed beside a rival's lock")        \
+    X(flush_takes_no_lock, 3, "no transaction commits during a flush")                             \
+    X(watch_misses_flushed_key, 3, "WATCH notices a key that is created and flushed")              \
+    X(dbsize_counts_unsynced, 0, "DBSIZE waits until what it counts is durable")                   \
     X(dbsize_ignores_refusal, 0, "DBSIZE asks another replica after a refusal")                    \
     X(drain_omits_log, 0, "a leaving replica hands over its log entries")                          \
     X(set_aside_breaks_quorum, 0, "a corrupt store stays while quorums need it")                   \

@@ -18,6 +18,7 @@
 #include "tests/sim/check/idle.h"
 #include "tests/sim/check/messages.h"
 #include "tests/sim/check/quiet.h"
+#include "tests/sim/check/ranges.h"
 #include "tests/sim/check/reconfiguration.h"
 #include "tests/sim/check/refusals.h"
 #include "tests/sim/check/scans.h"
@@ -171,6 +172,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     clients_begin(sim);
     caches_begin(sim);
     scans_begin(sim);
+    ranges_begin(sim);
     hot_keys_begin(sim);
     undo_begin(sim);
     messages_begin(sim);
@@ -193,6 +195,7 @@ static void end(struct sim *sim)
     clients_release(sim);
     caches_release(sim);
     scans_release(sim);
+    ranges_release(sim);
     hot_keys_release(sim);
     undo_release(sim);
     messages_release(sim);

@@ -121,6 +121,7 @@ struct sim {
     struct sim_transactions transactions;
     struct sim_collections collections;
     struct sim_caches *caches;               /* NULL if the run has none. */
+    struct sim_ranges *ranges;               /* NULL if the run has none. */
     struct sim_scans *scans;                 /* NULL if the run has none. */
     struct sim_messages *messages;           /* Likewise. */
     struct sim_subscriptions *subscriptions; /* Likewise. */

@@ -24,7 +24,8 @@ static uint64_t hash_of(const struct txn_absences *absences, struct bytes key)
     return hash_seeded(key, absences->env->options.hash_seed);
 }
 
-static void on_collected(void *context, struct bytes key, const struct version *version)
+static void on_collected(void *context, struct bytes key, const struct version *version,
+                         int64_t wall_ms)
 {
     struct txn_absences *absences = context;
     struct rank rank = rank_of(version);
@@ -39,13 +40,18 @@ static void on_collected(void *context, struct bytes key, const struct version *
     if (absences->slots == NULL) {
         absences->slots = mem_alloc_zero(SLOTS, sizeof(absences->slots[0]));
     }
-    uint64_t hash = hash_of(absences, key), now_ns = absences->env->now.ns;
+    /* A flush counts from its own time, so its long sweep fails no later WATCH of other keys. */
+    const struct now now = absences->env->now;
+    uint64_t age_ms = (uint64_t)MAX(now.wall_ms - wall_ms, (int64_t)0);
+    uint64_t at_ns = age_ms < now.ns / NS_PER_MS ? now.ns - age_ms * NS_PER_MS : 1;
+    uint64_t hash = hash_of(absences, key);
     struct txn_absence_slot *slot = &absences->slots[hash % SLOTS];
     if (slot->hash != hash) {
-        *slot = (struct txn_absence_slot){.hash = hash, .evicted_ns = slot->collected_ns};
+        *slot = (struct txn_absence_slot){.hash = hash,
+                                          .evicted_ns = MAX(slot->evicted_ns, slot->collected_ns)};
     }
     slot->rank = rank_max(slot->rank, rank);
-    slot->collected_ns = now_ns;
+    slot->collected_ns = MAX(slot->collected_ns, at_ns);
 }
 
 static void forget_partition(void *context, uint16_t partition)

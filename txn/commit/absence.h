@@ -5,7 +5,10 @@
  * the change by its higher rank, but tombstones are collected within seconds.
  *
  * Each replica therefore remembers the ranks of the tombstones that it has collected, in a hash
- * table of a fixed size. A rank can be lost, when another key takes its place or the node restarts.
+ * table of a fixed size. A flush leaves no tombstone of the key, so the table takes the rank of the
+ * version that it has removed.
+ *
+ * A rank can be lost, when another key takes its place or the node restarts.
  * For a key that is not in the table, the replica reports the latest time at which it may have
  * collected a tombstone that it has forgotten. If the WATCH is older than that, EXEC fails. */
 #pragma once

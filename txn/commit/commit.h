@@ -85,6 +85,7 @@ struct txn_commit_result {
      * exhaustive, and is empty if the attempt failed because a replica or an epoch changed. */
     const uint32_t *stale;
     uint32_t stale_count;
+    bool is_range_stale; /* OUTCOME_CONFLICT: the range watch was not confirmed. */
     /* After any outcome but OUTCOME_DONE and OUTCOME_UNCERTAIN: an element for each access, or NULL
      * if no voter has refused a job. */
     const struct txn_refusal *refusals;
@@ -110,6 +111,8 @@ struct txn_commit_waiter {
      * until this time, and only then begins its last round (rule 18, on expiry). */
     int64_t time_ms;
     uint64_t publication; /* The id of the last publication of the transaction, or 0. */
+    /* 0, or the range watch of the transaction's scans, which must be confirmed (range_watch.h). */
+    uint64_t watch;
     /* The voters apply a commit of many keys or several parts over several turns. If this is true,
      * `on_done` is called for such a commit only when they have finished. */
     bool awaits_applied;

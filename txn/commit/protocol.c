@@ -6,6 +6,7 @@
 #include "quorum/round/round.h"
 #include "quorum/vnode/layer.h"
 #include "ring/membership/configuration.h"
+#include "txn/commit/range_watch.h"
 
 static bool on_stalled(void *context, const struct attempt_header *header, struct bytes encoded,
                        enum txn_verdict outcome)
@@ -44,6 +45,7 @@ void txn_protocol_release(struct txn_protocol *protocol)
 {
     txn_commit_release(protocol);
     txn_reads_release(protocol);
+    range_watches_release(protocol);
     txn_decisions_release(&protocol->decisions);
     txn_voter_release(&protocol->voter);
     txn_absences_release(&protocol->absences);

@@ -73,6 +73,7 @@
  *     record.h      how a transaction sees a key, and tells whether it has changed
  *     absence.h     the ranks of collected tombstones, which WATCH needs
  *     receipts.h    the replies that keep a forwarded job from committing twice
+ *     range_watch.h how scans and flushes are ordered with transactions
  *     uploads.h     large values that are sent before the PREPARE
  *     kept_value.h  how a change of a TTL avoids sending a large value
  *     waiting.h     how a voter waits for its disk, for a lock or for its next turn

@@ -4,8 +4,8 @@
  *
  * 1. check_attempt checks what does not depend on a key: that the PREPARE is recent, that it names
  *    the current replicas and their disks, and that this node can store the result.
- * 2. check_items goes through the keys. No other attempt may hold a conflicting lock, the record
- *    must show what was read, and a new version must outrank it.
+ * 2. check_items goes through the keys. No other attempt or flush may hold a conflicting lock, the
+ *    record must show what was read, and a new version must outrank it.
  * 3. say_yes logs the part, and answers once the log is synced. say_no answers at once, and
  *    releases the locks of the part.
  *
@@ -25,6 +25,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/record/key.h"
+#include "quorum/record/key_range.h"
 #include "quorum/record/message.h"
 #include "quorum/record/tally.h"
 #include "quorum/vnode/layer.h"
@@ -364,6 +365,9 @@ static bool check_item(struct check *check, const struct attempt_item *it)
     }
     if (rival != NULL) {
         note_rival(check, it, rival);
+    } else if (voter->ranges.locked != 0 &&
+               (voter->ranges.locked & key_range_databases_of(it->key)) != 0) {
+        note_objection(check, OUTCOME_CONFLICT); /* The attempt may have seen half of a flush. */
     } else if (key_is_job(it->key)) {
         check_job(check, it);
     } else if (vnode_is_filling(&voter->layer->vnodes, check->header.groups[it->group].partition)) {

@@ -702,6 +702,7 @@ void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_abs
         .check = {.fire = on_check, .context = voter, .rank = TIMER_RANK_RECOVERY}};
     entries_init(&voter->entries, layer);
     kept_values_observe(&voter->entries);
+    watched_ranges_init(&voter->ranges, layer, &voter->entries);
     txn_receipts_init(&voter->receipts, &layer->vnodes, &voter->entries.log);
     recent_map_init(&voter->publications, PUBLICATIONS_RECENT);
     list_init(&voter->runnable);
@@ -710,6 +711,7 @@ void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_abs
 
 void txn_voter_release(struct txn_voter *voter)
 {
+    watched_ranges_release(&voter->ranges);
     recent_map_release(&voter->publications);
     txn_receipts_release(&voter->receipts);
     entries_release(&voter->entries);

@@ -22,6 +22,7 @@
 #include "txn/commit/absence.h"
 #include "txn/commit/entry.h"
 #include "txn/commit/receipts.h"
+#include "txn/commit/watched_ranges.h"
 
 struct fence;
 
@@ -46,6 +47,7 @@ struct txn_voter {
     struct txn_voter_hooks hooks;
     struct entries entries;
     struct txn_receipts receipts;
+    struct watched_ranges ranges;
     /* By the hash of a key: the id of the publication of the last transaction that wrote the key
      * and had one. */
     struct recent_map publications;

@@ -9,6 +9,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/page.h"
 #include "txn/commit/protocol.h"
+#include "txn/commit/range_watch.h"
 #include "txn/scheduler/constants.h"
 #include "txn/scheduler/token.h"
 
@@ -60,6 +61,16 @@ static bool has_space(void *context, struct bytes key, enum disk_space fullest)
     }
     executor->full_partition = partition;
     return false;
+}
+
+static uint64_t range_watch(void *context)
+{
+    struct txn_executor *executor = context;
+
+    if (executor->watch == 0) {
+        executor->watch = range_watch_new(executor->protocol);
+    }
+    return executor->watch;
 }
 
 /* -- Loading. */
@@ -294,6 +305,11 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
     struct txn_executor *executor = context;
     struct txn_job *job = current_job(executor);
 
+    if (event == TXN_WAIT_CONTINUE && executor->ends_broken_scans &&
+        range_watch_is_broken(executor->protocol, executor->watch)) {
+        executor->is_range_stale = true;
+        return OUTCOME_BUSY; /* No client sees this, because the attempt ends as a conflict. */
+    }
     if (event == TXN_WAIT_CONTINUE) {
         return is_late(executor, job) ? OUTCOME_TIME_LIMIT : OUTCOME_DONE;
     }
@@ -829,6 +845,7 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     executor->phase = TXN_EXECUTOR_DECIDED;
     executor->outcome = result->outcome;
     executor->blocker = result->blocker;
+    executor->is_range_stale = result->is_range_stale;
     executor->partition = result->partition;
     executor->blocking_partition = result->blocking_partition;
     if (!executor->running) {
@@ -917,12 +934,15 @@ static const struct txn_access *access_at(void *context, uint32_t index)
     return access;
 }
 
-/* End an attempt that has read two versions of one key, as if the voters had found it stale. The
- * failed program may need any key of the view, so a reservation has to cover them all. */
+/* End an attempt that has read two versions of one key, or whose watch is broken, as a conflict.
+ * The failed program may need any key of the view, so a reservation has to cover them all. */
 static void end_as_conflict(struct txn_executor *executor)
 {
     uint32_t index = executor->changed - 1;
-    struct bytes key = txn_view_entry(executor->view, index)->key;
+    uint16_t partition =
+        executor->changed == 0
+            ? 0
+            : partition_of_key(executor->env, txn_view_entry(executor->view, index)->key);
 
     executor->accessed_count = txn_view_count(executor->view);
     executor->accessed =
@@ -934,9 +954,10 @@ static void end_as_conflict(struct txn_executor *executor)
     on_commit(executor, 0 /* token */,
               &(struct txn_commit_result){.outcome = OUTCOME_CONFLICT,
                                           .stale = &index,
-                                          .stale_count = 1,
+                                          .stale_count = executor->changed != 0,
+                                          .is_range_stale = executor->is_range_stale,
                                           .blocker = QUORUM_MEMBER_NONE,
-                                          .partition = partition_of_key(executor->env, key)});
+                                          .partition = partition});
 }
 
 /* Find the entries that the commit must validate or write. */
@@ -966,7 +987,8 @@ static void commit(struct txn_executor *executor)
     uint64_t publication = chain_publications(executor);
     uint32_t count = executor->accessed_count + add_ids(executor);
     int64_t time_ms = executor->lead.preparation_ns > 0 ? txn_view_now_ms(executor->view) : 0;
-    if (count == 0 && time_ms == 0) {
+    uint64_t watch = list_empty(executor->jobs) ? 0 : executor->watch;
+    if (count == 0 && time_ms == 0 && watch == 0) {
         executor->phase = TXN_EXECUTOR_DECIDED;
         executor->outcome = OUTCOME_DONE;
         return;
@@ -983,6 +1005,7 @@ static void commit(struct txn_executor *executor)
                                           .context = executor,
                                           .time_ms = time_ms,
                                           .publication = publication,
+                                          .watch = watch,
                                           .awaits_applied = executor->awaits_applied,
                                           .may_propose = may_propose,
                                           .parent = first_job_id(executor),
@@ -1042,6 +1065,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         .claim = on_view_growth,
         .wait = on_wait,
         .has_space = has_space,
+        .range_watch = range_watch,
         .context = executor,
     };
 
@@ -1073,6 +1097,9 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
 void txn_executor_release(struct txn_executor *executor)
 {
     ASSERT(!executor->running);
+    if (executor->watch != 0) {
+        range_watch_end(executor->protocol, executor->watch);
+    }
     txn_view_free(executor->view);
     mem_free(executor->wanted);
 }
@@ -1160,7 +1187,7 @@ static enum txn_executor_progress run(struct txn_executor *executor, uint64_t en
         if (env->now.ns < executor->commit_from_ns && !list_empty(executor->jobs)) {
             return TXN_EXECUTOR_EARLY;
         }
-        (executor->changed != 0 ? end_as_conflict : commit)(executor);
+        (executor->changed != 0 || executor->is_range_stale ? end_as_conflict : commit)(executor);
     }
     return executor->phase == TXN_EXECUTOR_DECIDED ? TXN_EXECUTOR_ENDED : TXN_EXECUTOR_WAITING;
 }

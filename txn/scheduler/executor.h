@@ -77,6 +77,7 @@ struct txn_executor {
 
     bool reads_latest;           /* All keys are read through a quorum. Set before the first run. */
     struct txn_uploads *uploads; /* For txn_commit. Borrowed, and set before the first run. */
+    bool ends_broken_scans;      /* A scan stops when its watch breaks. Set before the first run. */
     struct txn_lead lead;
     uint64_t began_ns, executed_ns; /* The second is 0 until all programs have ended. */
     uint64_t preempted_ns;          /* When the running program first used up a time slice, or 0. */
@@ -87,6 +88,7 @@ struct txn_executor {
     struct txn_access *ids;
     struct txn_access access;        /* The one that was last made from an entry. */
     uint32_t access_index;           /* Its index, or UINT32_MAX. */
+    uint64_t watch;                  /* The range watch of the scans, or 0. */
     bool awaits_applied;             /* A program has called txn_view_await_applied. */
     uint64_t written_size;           /* Of the keys and values that the commit writes. */
     struct txn_job *first_publisher; /* Has the commit's first publication. May be NULL. */
@@ -121,7 +123,8 @@ struct txn_executor {
     uint32_t accessed_count;
     const uint64_t *stale; /* OUTCOME_CONFLICT: the hashes of some keys that caused the conflict. */
     uint32_t stale_count;
-    bool has_refusals; /* The attempt has failed, and the `refusal` of some job is set. */
+    bool is_range_stale; /* As in struct txn_commit_result. */
+    bool has_refusals;   /* The attempt has failed, and the `refusal` of some job is set. */
 };
 
 /* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,

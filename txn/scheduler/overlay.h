@@ -6,6 +6,7 @@
  * volume 3, section 6.3). Pure. */
 #pragma once
 
+#include "quorum/record/key_range.h"
 #include "quorum/record/multikey_op.h"
 #include "txn/scheduler/view.h"
 

@@ -36,7 +36,8 @@ struct delayed_write {
     struct op op;
     struct callback waiter;
     uint64_t hash;
-    uint64_t serial; /* Of the newest reservation when the write arrived. */
+    uint16_t flushed; /* If not 0, this is the flush of these databases, and has no `op`. */
+    uint64_t serial;  /* Of the newest reservation when the write arrived. */
     uint64_t arrived_ns;
     uint64_t span;
 };
@@ -74,12 +75,24 @@ static uint64_t duration_ns(const struct env *env, const struct txn_reservation 
            (txn_reservation_is_bulk(reservation) ? txn_allowance_ns(keys_count) : 0);
 }
 
-/* Return true if a reservation whose serial number is at most `serial` covers `hash`. */
-static bool is_reserved(const struct txn_reservations *reservations, uint64_t hash, uint64_t serial)
+/* A flush has waited before it took its range lock, so its range tombstones do not wait again. */
+static bool delays(const struct active *active, const struct delayed_write *write)
+{
+    if (write->flushed != 0) {
+        return (active->reservation.databases & write->flushed) != 0;
+    }
+    return covers(active, write->hash) ||
+           (key_range_has(&active->reservation.range, write->op.key) &&
+            !key_is_range_tombstone(write->op.key));
+}
+
+/* Return true if a reservation that existed when `write` arrived still delays it. */
+static bool is_reserved(const struct txn_reservations *reservations,
+                        const struct delayed_write *write)
 {
     LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
-        if (active->serial <= serial && covers(active, hash)) {
+        if (active->serial <= write->serial && delays(active, write)) {
             return true;
         }
     }
@@ -115,6 +128,10 @@ static void end_delay(struct txn_reservations *reservations, const struct delaye
     struct env *env = reservations->env;
     uint64_t span = tracer_close(&env->tracer, write->span, NULL);
 
+    if (write->flushed != 0) {
+        callback_run(&write->waiter, NULL);
+        return;
+    }
     if (!env_is_overdue(env, write->arrived_ns)) {
         uint64_t outer = tracer_enter(&env->tracer, span);
         reservations->hooks.start_write(reservations->hooks.context, &write->op, write->waiter);
@@ -146,8 +163,7 @@ static void on_timer(void *context, struct timer *timer)
     }
     LIST_FOR_SAFE (item, after, &reservations->writes) {
         struct delayed_write *write = CONTAINER_OF(item, struct delayed_write, link);
-        if (reservations->env->drain_ns == UINT64_MAX &&
-            is_reserved(reservations, write->hash, write->serial)) {
+        if (reservations->env->drain_ns == UINT64_MAX && is_reserved(reservations, write)) {
             continue;
         }
         end_delay(reservations, write);
@@ -186,7 +202,10 @@ static struct message message_of(const struct txn_reservation *reservation)
                         .keys_count = reservation->keys_count,
                         .first = reservation->first,
                         .hashes = reservation->hashes,
-                        .hashes_count = reservation->hashes_count},
+                        .hashes_count = reservation->hashes_count,
+                        .databases = reservation->databases,
+                        .range_databases = reservation->range.databases,
+                        .range_prefix = key_range_prefix(&reservation->range)},
     };
 }
 
@@ -220,7 +239,7 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
                   struct relay_targets targets)
 {
     uint64_t now_ns = reservations->env->now.ns;
-    size_t slots_count = 2 * (size_t)reservation->hashes_count;
+    size_t slots_count = 2 * (size_t)reservation->hashes_count + 1;
     uint64_t serial = 0;
 
     ASSERT(reservation->hashes_count <= TXN_RESERVE_KEYS_MAX);
@@ -243,7 +262,7 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
         return;
     }
     relay(reservations->env, reservation, &targets);
-    if (reservation->hold_ms == 0 || slots_count == 0) {
+    if (reservation->hold_ms == 0) {
         return;
     }
     struct active *active = mem_alloc_zero(1, sizeof(*active) + slots_count * sizeof(uint64_t));
@@ -318,17 +337,19 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
                                                    uint16_t from, const struct message *message)
 {
     const struct message_txn_reserve *body = &message->txn_reserve;
-    const struct txn_reservation reservation = {.member = from,
-                                                .id = message->request,
-                                                .started_ms = body->started_ms,
-                                                .hold_ms = body->hold_ms,
-                                                .hashes = body->hashes,
-                                                .hashes_count = body->hashes_count,
-                                                .keys_count = body->keys_count,
-                                                .first = body->first};
+    struct txn_reservation reservation = {.member = from,
+                                          .id = message->request,
+                                          .started_ms = body->started_ms,
+                                          .hold_ms = body->hold_ms,
+                                          .hashes = body->hashes,
+                                          .hashes_count = body->hashes_count,
+                                          .keys_count = body->keys_count,
+                                          .first = body->first,
+                                          .databases = body->databases};
     struct relay_targets targets = {0};
 
     ASSERT(message->type == MESSAGE_TXN_RESERVE);
+    (void)key_range_add(&reservation.range, body->range_databases, body->range_prefix);
     for (uint32_t i = 0; i < body->unreached_count; i++) {
         uint16_t member = body->unreached[i];
         if (member < reservations->env->options.members_count) {
@@ -339,37 +360,53 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
     return reservation;
 }
 
-bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
-                                  struct callback waiter)
+/* If `wanted` has to wait, return a copy of it that is in the list of writes. */
+static struct delayed_write *delay(struct txn_reservations *reservations,
+                                   struct delayed_write wanted)
 {
     struct env *env = reservations->env;
 
-    if (reservations->active_count == 0 || !op_is_write(op->kind) || env->drain_ns != UINT64_MAX ||
-        reservations->writes_count >= env->config->requests_max) {
-        return false;
-    }
-    uint64_t hash = hash_xxh3(op->key);
-    if (!is_reserved(reservations, hash, reservations->serial)) {
-        return false;
+    wanted.serial = reservations->serial;
+    if (env->drain_ns != UINT64_MAX || reservations->writes_count >= env->config->requests_max ||
+        !is_reserved(reservations, &wanted)) {
+        return NULL;
     }
     struct delayed_write *write = mem_alloc(sizeof(*write));
-    *write = (struct delayed_write){
-        .op = *op,
-        .waiter = waiter,
-        .hash = hash,
-        .serial = reservations->serial,
-        .arrived_ns = env->now.ns,
-        .span = tracer_suspend(&env->tracer, "wait for reservation"),
-    };
+    *write = wanted;
+    write->arrived_ns = env->now.ns;
+    write->span = tracer_suspend(&env->tracer, "wait for reservation");
     arena_init(&write->arena, 256);
+    list_push_back(&reservations->writes, &write->link);
+    reservations->writes_count++;
+    env->stats.txn_writes_delayed++;
+    return write;
+}
+
+bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
+                                  struct callback waiter)
+{
+    if (reservations->active_count == 0 || !op_is_write(op->kind)) {
+        return false;
+    }
+    struct delayed_write *write =
+        delay(reservations,
+              (struct delayed_write){.op = *op, .waiter = waiter, .hash = hash_xxh3(op->key)});
+    if (write == NULL) {
+        return false;
+    }
     write->op.key = arena_copy_bytes(&write->arena, op->key);
     write->op.value = arena_copy_bytes(&write->arena, op->value);
     write->op.context =
         arena_copy(&write->arena, op->context, op->context_count * sizeof(*op->context));
-    list_push_back(&reservations->writes, &write->link);
-    reservations->writes_count++;
-    env->stats.txn_writes_delayed++;
     return true;
+}
+
+bool txn_reservations_delay_flush(struct txn_reservations *reservations, uint16_t databases,
+                                  struct callback waiter)
+{
+    ASSERT(databases != 0);
+    return delay(reservations, (struct delayed_write){.waiter = waiter, .flushed = databases}) !=
+           NULL;
 }
 
 void txn_reservations_drain(struct txn_reservations *reservations)
@@ -380,36 +417,37 @@ void txn_reservations_drain(struct txn_reservations *reservations)
     }
 }
 
-/* Return true if `other` is of another node, and precedes a transaction that began at `started_ms`.
- */
-static bool has_priority(const struct txn_reservations *reservations,
-                         const struct txn_reservation *other, int64_t started_ms)
+/* Return true if `active` is of an older transaction, and has one of `keys` or of the claimant's
+ * range. The named keys of this node's own reservations are left to its queue. */
+static bool blocks(const struct txn_reservations *reservations, const struct active *active,
+                   const struct txn_key *keys, uint32_t count, struct txn_claimant claimant)
 {
+    const struct txn_reservation *other = &active->reservation;
     uint16_t self = reservations->env->options.self;
     uint64_t relayed_for = other->id >> OWN_ID_BITS;
     uint64_t holder = relayed_for != 0 ? relayed_for - 1 : other->member;
+    bool wins_tie = holder < self || (holder == self && other->id < claimant.id);
 
-    return holder != self &&
-           (other->started_ms < started_ms || (other->started_ms == started_ms && holder < self));
-}
-
-static bool covers_any(const struct active *active, const struct txn_key *keys, uint32_t count)
-{
+    if (other->started_ms > claimant.started_ms ||
+        (other->started_ms == claimant.started_ms && !wins_tie) ||
+        (holder == self && (other->id == claimant.id || relayed_for != 0))) {
+        return false;
+    }
     for (uint32_t i = 0; i < count; i++) {
-        if (covers(active, keys[i].hash)) {
+        if ((holder != self && covers(active, keys[i].hash)) ||
+            key_range_has(&other->range, keys[i].key)) {
             return true;
         }
     }
-    return false;
+    return claimant.range != NULL && key_range_overlaps(&other->range, claimant.range);
 }
 
 bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_key *keys,
-                            uint32_t count, int64_t started_ms)
+                            uint32_t count, struct txn_claimant claimant)
 {
     LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
-        if (has_priority(reservations, &active->reservation, started_ms) &&
-            covers_any(active, keys, count)) {
+        if (blocks(reservations, active, keys, count, claimant)) {
             return true;
         }
     }
@@ -425,13 +463,13 @@ static bool is_of_large_transaction(const struct env *env,
 }
 
 bool txn_reservations_block_in_bulk(const struct txn_reservations *reservations,
-                                    const struct txn_key *keys, uint32_t count, int64_t started_ms)
+                                    const struct txn_key *keys, uint32_t count,
+                                    struct txn_claimant claimant)
 {
     LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
         if (is_of_large_transaction(reservations->env, &active->reservation) &&
-            has_priority(reservations, &active->reservation, started_ms) &&
-            covers_any(active, keys, count)) {
+            blocks(reservations, active, keys, count, claimant)) {
             return true;
         }
     }

@@ -5,6 +5,9 @@
  * repeated conflicts, the coordinator announces a reservation of the keys to all nodes. Each node
  * then delays the plain writes of its own clients, and its younger transactions, on those keys.
  *
+ * A transaction that scans also reserves the range of its scans. The queue of a node orders its
+ * batches only by the keys that they name, so a range delays the other batches of its holder too.
+ *
  * A node behind a cut link would not hear of the reservation, and could keep spoiling the
  * transaction. The replicas of one of its keys therefore relay it, as a reservation of their own,
  * to the members that the holder cannot reach. Any two nodes that can write a key reach a common
@@ -18,6 +21,7 @@
 
 #include "base/list.h"
 #include "quorum/coordinator/request.h"
+#include "quorum/record/key_range.h"
 #include "txn/scheduler/job.h"
 
 /* A reservation as it is announced. */
@@ -28,10 +32,19 @@ struct txn_reservation {
     uint32_t hold_ms;       /* The duration; 0 releases the reservation. */
     const uint64_t *hashes; /* Of the keys, as in struct txn_key. */
     uint32_t hashes_count;
-    uint16_t partition; /* Of one key, whose replicas relay the reservation. It is not sent. */
+    struct key_range range; /* These keys are reserved too. */
+    uint16_t databases;     /* A bit for each database of the keys and the range. */
+    uint16_t partition;     /* Of one key, whose replicas relay the reservation. It is not sent. */
     /* A large reservation is sent and kept in parts. These fields are set by this module. */
     uint32_t keys_count; /* Of all parts. */
     uint32_t first;      /* The index of hashes[0] among them. */
+};
+
+/* A batch of this node that may have to wait for a reservation. */
+struct txn_claimant {
+    int64_t started_ms;
+    uint64_t id;                   /* That of its own reservations. */
+    const struct key_range *range; /* What it is known to scan. May be NULL. */
 };
 
 /* The functions through which delayed work continues. */
@@ -68,12 +81,17 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
 /* If `op` writes a reserved key, keep a copy for hooks.start_write and return true. */
 bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
                                   struct callback waiter);
+/* If a reservation has keys of `databases`, call `waiter` without a result once the reservations of
+ * now have ended, and return true. One flush after another could otherwise starve their holders. */
+bool txn_reservations_delay_flush(struct txn_reservations *reservations, uint16_t databases,
+                                  struct callback waiter);
 /* Start all delayed writes soon, because a graceful shutdown has begun. */
 void txn_reservations_drain(struct txn_reservations *reservations);
-/* Return true if another node has reserved one of `keys` for a transaction that began before
- * `started_ms`. The member index breaks a tie. */
+/* Return true if one of `keys`, or a part of the claimant's range, is reserved for a transaction
+ * that began before it. The member index and then the id break a tie. */
 bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_key *keys,
-                            uint32_t count, int64_t started_ms);
+                            uint32_t count, struct txn_claimant claimant);
 /* As txn_reservations_block, but only large reservations count. */
 bool txn_reservations_block_in_bulk(const struct txn_reservations *reservations,
-                                    const struct txn_key *keys, uint32_t count, int64_t started_ms);
+                                    const struct txn_key *keys, uint32_t count,
+                                    struct txn_claimant claimant);

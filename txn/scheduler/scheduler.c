@@ -1012,6 +1012,27 @@ void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op
     }
 }
 
+static void take_range_lock(void *protocol, uint64_t id, const void *result)
+{
+    (void)result;
+    range_lock_take(protocol, id);
+}
+
+void txn_scheduler_lock_range(struct txn_scheduler *scheduler, const struct range_lock_query *query,
+                              struct callback waiter)
+{
+    if (query->id != 0) {
+        range_lock_release(scheduler->protocol, query->id, waiter);
+        return;
+    }
+    uint64_t id = range_lock_new(scheduler->protocol, query, waiter);
+    if (id != 0 && !txn_reservations_delay_flush(
+                       &scheduler->reservations, query->databases,
+                       (struct callback){take_range_lock, scheduler->protocol, id})) {
+        range_lock_take(scheduler->protocol, id);
+    }
+}
+
 static void on_reservation_end(void *context)
 {
     struct txn_scheduler *scheduler = context;

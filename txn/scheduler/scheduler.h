@@ -12,6 +12,7 @@
  * turn of the event loop can thus share a batch, and no callback re-enters the scheduler. */
 #pragma once
 
+#include "txn/commit/range_watch.h"
 #include "txn/scheduler/batch.h"
 #include "txn/scheduler/reservation.h"
 #include "txn/scheduler/route.h"
@@ -51,6 +52,10 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
 /* Start an operation on one key. A write of a reserved key is delayed for a bounded time. */
 void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,
                             struct callback waiter);
+/* Take the range lock of a flush once the transactions that have reserved its keys have ended, or
+ * release it. `waiter` gets a struct range_result, possibly before this function returns. */
+void txn_scheduler_lock_range(struct txn_scheduler *scheduler, const struct range_lock_query *query,
+                              struct callback waiter);
 /* Handle MESSAGE_TXN_FORWARD, MESSAGE_TXN_RESULT or MESSAGE_TXN_RESERVE. */
 void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
                               const struct message *message);

@@ -928,6 +928,18 @@ void txn_view_end_wait(struct txn_view *view)
     (void)report_wait(view, TXN_WAIT_END);
 }
 
+uint64_t txn_view_range_watch(struct txn_view *view)
+{
+    return view->options.range_watch != NULL ? view->options.range_watch(view->options.context) : 0;
+}
+
+void txn_view_validate(struct txn_view *view, uint32_t index)
+{
+    ASSERT(index < view->count);
+    ASSERT(view->entries[index].loaded);
+    view->entries[index].read = true;
+}
+
 void txn_view_await_others(struct txn_view *view)
 {
     (void)report_wait(view, TXN_WAIT_FOR_OTHERS);

@@ -170,6 +170,12 @@ bool txn_view_begin_wait(struct txn_view *view);
 bool txn_view_continue_wait(struct txn_view *view);
 /* End the wait. */
 void txn_view_end_wait(struct txn_view *view);
+/* Return the id of the range watch that the scans of this view must use, or 0 if there is none
+ * (txn/commit/range_watch.h). */
+uint64_t txn_view_range_watch(struct txn_view *view);
+/* Have the commit validate the loaded record of entry `index`, although the key has been written.
+ */
+void txn_view_validate(struct txn_view *view, uint32_t index);
 /* Report that the program lacks a fiber or an interpreter, because other programs hold them all. It
  * must end with TXN_EXECUTION_YIELD at once, and need not be called until one of those has ended.
  */
@@ -230,6 +236,7 @@ struct txn_view_options {
     enum outcome (*wait)(void *context, enum txn_wait_event event);
     /* Answers txn_view_has_space. If NULL, there always is space. */
     bool (*has_space)(void *context, struct bytes key, enum disk_space fullest);
+    uint64_t (*range_watch)(void *context); /* Answers txn_view_range_watch. May be NULL. */
     void *context;
 };
 

@@ -37,6 +37,8 @@ struct fanout {
     enum op_kind kind;              /* The operation of every part. */
     uint32_t omitted_size_min;      /* OP_GET: see operation_omit_value. */
     uint32_t fetch_bytes;           /* The omitted sizes of the parts in flight. */
+    uint64_t range_lock;            /* That of a flush, while it has one. */
+    bool has_lost_lock;             /* It was not confirmed. */
     bool pumping;                   /* fanout_pump is running. */
     bool failed;                    /* `first_failure` is set. */
     bool try_all;                   /* Start every part, regardless of timeouts. */

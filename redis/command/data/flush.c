@@ -25,7 +25,12 @@ static void reply_to_flush(struct call *call)
         done += fanout->parts[i].outcome == OUTCOME_DONE;
         unknown += fanout->parts[i].outcome == OUTCOME_UNCERTAIN;
     }
-    if (done == fanout->parts_count) {
+    if (done == fanout->parts_count && fanout->has_lost_lock) {
+        reply_error_printf(&reply,
+                           "UNCERTAIN %s: done in all partitions, but too many nodes have failed "
+                           "meanwhile, so a transaction may have kept a value",
+                           call->command->variant == 1 ? "FLUSHALL" : "FLUSHDB");
+    } else if (done == fanout->parts_count) {
         reply_ok(&reply);
     } else if (done + unknown == 0) {
         outcome_check(&reply, &fanout->first_failure, true);
@@ -78,13 +83,12 @@ static bool describe(struct call *call, struct flush_record *record)
     return record->partitions.size > 0;
 }
 
-static void on_end_flush(struct call *call)
+static void record_flush(struct call *call)
 {
     struct fanout *fanout = call->state;
     uint32_t undo_s = options_flush_undo_s(call->clients->options);
     struct flush_record record;
 
-    tracking_on_flush(call->clients);
     if (undo_s == 0 || !describe(call, &record)) {
         reply_to_flush(call);
         return;
@@ -95,6 +99,82 @@ static void on_end_flush(struct call *call)
     op.expiry_ms = flush_record_expiry_ms(call->clients->now.wall_ms, undo_s);
     operation_query(call, (struct cluster_query){CLUSTER_QUERY_OPERATION, .op = &op}, on_recorded,
                     NULL /* busy */);
+}
+
+static void on_released(struct call *call, const void *answer)
+{
+    struct fanout *fanout = call->state;
+    const struct range_result *result = answer;
+
+    if (result->outcome == OUTCOME_BUSY) { /* The lock must end although nothing can wait for it. */
+        const struct range_lock_query release = {.id = fanout->range_lock};
+        call->clients->io.query(
+            call->clients->io.context,
+            &(struct cluster_query){CLUSTER_QUERY_RANGE_LOCK, .range_lock = &release});
+    }
+    fanout->has_lost_lock = result->outcome != OUTCOME_DONE;
+    record_flush(call);
+}
+
+static void query_lock(struct call *call, struct range_lock_query query,
+                       void (*on_result)(struct call *, const void *))
+{
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_RANGE_LOCK, .range_lock = &query},
+                    on_result, &(struct range_result){.outcome = OUTCOME_BUSY});
+}
+
+static void on_end_flush(struct call *call)
+{
+    const struct fanout *fanout = call->state;
+
+    tracking_on_flush(call->clients);
+    if (fanout->range_lock == 0) {
+        record_flush(call);
+    } else {
+        query_lock(call, (struct range_lock_query){.id = fanout->range_lock}, on_released);
+    }
+}
+
+static void on_locked(struct call *call, const void *answer)
+{
+    struct fanout *fanout = call->state;
+    const struct range_result *result = answer;
+    struct reply reply = call_reply(call);
+
+    if (result->outcome == OUTCOME_DONE) {
+        fanout->range_lock = result->id;
+        fanout_pump(call);
+        return;
+    }
+    if (result->outcome == OUTCOME_SLOW_QUORUM) {
+        reply_error(&reply,
+                    "TRYAGAIN not enough nodes answered to begin the flush; nothing was deleted");
+    } else {
+        outcome_reply_txn_error(&reply, call->clients,
+                                &(struct txn_result){.outcome = result->outcome,
+                                                     .partition = result->blocking_partition});
+    }
+    call_finish(call);
+}
+
+/* The partitions are flushed one by one, so no transaction may commit meanwhile: it could see half
+ * of the flush, or move a value into a partition that is done. */
+static void lock_and_flush(struct call *call, uint8_t database, const bool *partitions)
+{
+    struct range_lock_query lock = {.partitions = partitions,
+                                    .timeout_ms = call->consistency.timeout_ms};
+
+    for (uint8_t i = 0; i < QUORUM_DATABASES; i++) {
+        if ((database == i || database == KEY_DATABASE_ALL) &&
+            options_has_transactions(call->clients->options, i)) {
+            lock.databases |= (uint16_t)(1U << i);
+        }
+    }
+    if (lock.databases == 0 || ((struct fanout *)call->state)->parts_count == 0) {
+        fanout_pump(call);
+    } else {
+        query_lock(call, lock, on_locked);
+    }
 }
 
 /* Return the label of this command's range tombstones (quorum/vnode/range_tombstone.h). */
@@ -142,11 +222,13 @@ enum run run_flush(struct invocation *in)
     uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
     struct fanout *fanout = fanout_new(in->call, partitions);
     const struct bytes label = make_label(in, &fanout->arena);
+    bool *is_flushed = arena_alloc_zero(&fanout->arena, partitions);
     uint32_t count = 0;
     for (uint32_t i = 0; i < partitions; i++) {
         if (in->session->listener_mode == LISTENER_STANDALONE || slot_map_is_local(view, i) ||
             routing_was_local(in->session, i)) {
             uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
+            is_flushed[i] = true;
             fanout->parts[count].value = label;
             fanout->parts[count++].key = key_encode_range_tombstone(&fanout->arena, database, slot);
         }
@@ -155,6 +237,6 @@ enum run run_flush(struct invocation *in)
     fanout->kind = OP_SET;
     fanout->try_all = true; /* Otherwise no retry might ever reach the last partitions. */
     fanout->on_end = on_end_flush;
-    fanout_pump(in->call);
+    lock_and_flush(in->call, database, is_flushed);
     return RUN_STARTED;
 }

@@ -37,6 +37,18 @@ static struct session_nested *nested_of(const struct call *call)
     return call->session == NULL ? NULL : call->session->nested;
 }
 
+/* Return the range watch for a scan of the keys of `database` that match `pattern`, or 0. */
+static uint64_t watch_of(const struct call *call, uint8_t database, struct bytes pattern)
+{
+    struct session_nested *nested = nested_of(call);
+
+    if (nested == NULL || !options_has_transactions(call->clients->options, database)) {
+        return 0;
+    }
+    (void)key_range_add(&nested->scanned, (uint16_t)(1U << database), glob_literal_prefix(pattern));
+    return txn_view_range_watch(nested->overlay.view);
+}
+
 /* ---- Ranges ---- */
 
 static uint64_t slot_position(const struct place *place, uint32_t partition)
@@ -50,6 +62,9 @@ static bool covers_partition(const struct call *call, uint32_t partition)
 {
     const struct key_scan *scan = call->state;
 
+    if (scan->disputed != NULL) {
+        return scan->disputed[partition];
+    }
     return slot_map_is_local(clients_view(call->clients), partition) ||
            ((scan->kind == KEY_SCAN_PAGE || scan->kind == KEY_SCAN_FLUSH) &&
             routing_was_local(call->session, partition));
@@ -59,7 +74,7 @@ static bool covers_partition(const struct call *call, uint32_t partition)
 static bool next_range(struct call *call, struct key_scan *scan)
 {
     const struct cluster_view *view = clients_view(call->clients);
-    bool whole = call->session->listener_mode == LISTENER_STANDALONE;
+    bool whole = call->session->listener_mode == LISTENER_STANDALONE && scan->disputed == NULL;
     uint64_t limit = MIN(scan->limit, scan->matches_end);
 
     scan->position = MAX(scan->position, scan->matches_begin);
@@ -293,7 +308,7 @@ static void on_listed(struct call *call, const void *answer)
         return;
     }
     struct list_result merged;
-    if (nested_of(call) != NULL) {
+    if (nested_of(call) != NULL && scan->disputed == NULL) { /* Else `seen` has the changes. */
         arena_reset(&scan->arena);
         merged = txn_overlay_page(&nested_of(call)->overlay, &scan->query, result, &scan->arena);
         result = &merged;
@@ -407,6 +422,7 @@ static bool next_page(struct call *call)
         call_sleep(call, call->clients->now.ns + 1, on_flushed_page);
         return true;
     }
+    scan->query.watch = watch_of(call, scan->database, scan->query.pattern);
     operation_query(call, (struct cluster_query){CLUSTER_QUERY_LIST, .list = &scan->query},
                     on_listed, &(struct list_result){.outcome = OUTCOME_BUSY});
     return true;
@@ -457,7 +473,7 @@ static void reply_result(struct call *call)
         reply_array(&reply, scan->matched);
         buf_put_bytes(reply.buf, buf_bytes(&scan->found));
     } else {
-        reply_integer(&reply, (int64_t)scan->seen);
+        reply_integer(&reply, MAX((int64_t)scan->seen, (int64_t)0));
     }
 }
 
@@ -497,6 +513,7 @@ void key_scan_release(struct call *call)
     buf_release(&scan->found);
     buf_release(&scan->after);
     arena_release(&scan->arena);
+    mem_free(scan->disputed);
     mem_free((void *)(uintptr_t)scan->pattern.data);
 }
 
@@ -649,9 +666,15 @@ static void on_counted(struct call *call, const void *answer)
     const struct count_result *result = answer;
     struct reply reply = call_reply(call);
     struct op_result outcome = {.outcome = result->outcome};
+    int64_t change = nested_of(call) == NULL ? 0 : nested_of(call)->keys_change;
 
+    if (result->outcome == OUTCOME_DONE && call->state != NULL) {
+        struct key_scan *scan = call->state;
+        scan->seen = result->keys[call->database] + (uint64_t)change;
+        key_scan_pump(call);
+        return;
+    }
     if (result->outcome == OUTCOME_DONE) {
-        int64_t change = nested_of(call) == NULL ? 0 : nested_of(call)->keys_change;
         reply_integer(&reply, MAX((int64_t)result->keys[call->database] + change, (int64_t)0));
     } else if (result->outcome == OUTCOME_BUSY) {
         outcome_check(&reply, &outcome, false);
@@ -668,8 +691,18 @@ enum run run_dbsize(struct invocation *in)
         key_scan_pump(in->call);
         return RUN_STARTED;
     }
-    const struct count_query count = {.timeout_ms = in->call->consistency.timeout_ms,
-                                      .regional = in->call->consistency.regional};
+    const struct place *place = clients_view(in->clients)->place;
+    struct count_query count = {
+        .timeout_ms = in->call->consistency.timeout_ms,
+        .regional = in->call->consistency.regional,
+        .is_durable = true,
+        .database = in->call->database,
+        .watch = place == NULL ? 0 : watch_of(in->call, in->call->database, (struct bytes){0})};
+    if (count.watch != 0) {
+        count.regional = false;
+        count.disputed = mem_alloc_zero(place->partitions_count, sizeof(bool));
+        key_scan_new(in, KEY_SCAN_COUNT)->disputed = count.disputed;
+    }
     operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
                     on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
     return RUN_STARTED;

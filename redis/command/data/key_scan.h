@@ -13,7 +13,8 @@
  * bucket.
  *
  * In a nested call (redis/command/nested.h), each page shows the writes of the transaction, and a
- * flush is a scan that deletes the keys.
+ * flush is a scan that deletes the keys. The replicas watch the range until the commit
+ * (txn/commit/range_watch.h).
  *
  * A command fails if a page has no quorum, if its pattern costs too much to match, or if its reply
  * exceeds client-output-max-bytes. */
@@ -45,6 +46,7 @@ struct key_scan {
     struct bytes pattern;                /* Owned. */
     uint64_t matches_begin, matches_end; /* The positions at which keys can match the pattern. */
     uint8_t database, database_last;
+    bool *disputed;          /* DBSIZE in a transaction: by partition, whether to scan it. Owned. */
     struct list_query query; /* The latest one. */
     struct arena arena;      /* For one page of a nested call. */
     uint64_t position, end;  /* The range being read. */

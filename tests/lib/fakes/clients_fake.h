@@ -74,8 +74,9 @@ struct fake {
     unsigned values_count;
     struct fake_pending pending[FAKE_PENDING_MAX];
     unsigned pending_count, pending_peak;
-    bool lacks_space; /* Transactions find too few replicas above disk-reserve. */
-    bool later;       /* Operations stay pending until fake_answer. */
+    bool lacks_space;        /* Transactions find too few replicas above disk-reserve. */
+    bool later;              /* Operations stay pending until fake_answer. */
+    bool delays_range_locks; /* The lock of a flush waits like any other query. */
     bool stopped;
     bool counted; /* Reads report that the value has been incremented. */
     /* If not 0: a read that may omit its value does so, and reports this size. */
@@ -638,6 +639,9 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
     case CLUSTER_QUERY_COUNT:
         fake_count(fake, pending->waiter);
         break;
+    case CLUSTER_QUERY_RANGE_LOCK:
+        callback_run(&pending->waiter, &(struct range_result){.outcome = OUTCOME_DONE});
+        break;
     case CLUSTER_QUERY_CHANGES:
         callback_run(&pending->waiter, &(struct changes_result){.refusal = CHANGES_NAME_UNKNOWN});
         break;
@@ -701,6 +705,12 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
         break;
     case CLUSTER_QUERY_COUNT:
         ck_assert(query->count.timeout_ms > 0);
+        break;
+    case CLUSTER_QUERY_RANGE_LOCK:
+        if (!fake->delays_range_locks) {
+            fake_run(fake, &pending);
+            return;
+        }
         break;
     case CLUSTER_QUERY_CHANGES:
     case CLUSTER_QUERY_LOG:

@@ -447,8 +447,12 @@ static void format_txn(struct world *world, struct buf *out, const struct messag
         buf_printf(out, "result of the forwarded transaction");
         return;
     case MESSAGE_TXN_RESERVE:
-        buf_printf(out,
-                   message->txn_reserve.hashes_count > 0 ? "reserve keys" : "release the keys");
+        buf_printf(out, message->txn_reserve.hold_ms > 0 ? "reserve keys" : "release the keys");
+        return;
+    case MESSAGE_TXN_RANGE:
+        buf_printf(out, "%s range %s",
+                   (const char *[]){"open", "renew", "check", "close"}[message->txn_range.action],
+                   message->txn_range.is_lock ? "lock" : "watch");
         return;
     case MESSAGE_TXN_PREPARE:
         format_prepare(world, out, &message->txn_prepare);
@@ -517,6 +521,7 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_TXN_FORWARD:
     case MESSAGE_TXN_RESULT:
     case MESSAGE_TXN_RESERVE:
+    case MESSAGE_TXN_RANGE:
     case MESSAGE_SUBSCRIBE:
     case MESSAGE_UNSUBSCRIBE:
     case MESSAGE_NOTIFY:

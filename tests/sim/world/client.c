@@ -9,6 +9,7 @@
 #include "tests/sim/check/hot_keys.h"
 #include "tests/sim/check/latency.h"
 #include "tests/sim/check/messages.h"
+#include "tests/sim/check/ranges.h"
 #include "tests/sim/check/refusals.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/subscriptions.h"
@@ -204,6 +205,10 @@ void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
         messages_on_open(sim, index);
         return;
     }
+    if (index >= RANGES_FIRST_CLIENT) {
+        ranges_on_open(sim, index);
+        return;
+    }
     if (index == SCANS_CLIENT) {
         scans_on_open(sim);
         return;
@@ -258,6 +263,10 @@ void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct byte
     }
     if (index >= MESSAGES_FIRST_CLIENT) {
         messages_on_bytes(sim, index, bytes);
+        return;
+    }
+    if (index >= RANGES_FIRST_CLIENT) {
+        ranges_on_bytes(sim, index, bytes);
         return;
     }
     if (index == SCANS_CLIENT) {
@@ -340,6 +349,10 @@ void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
     }
     if (index >= MESSAGES_FIRST_CLIENT) {
         messages_on_closed(sim, index);
+        return;
+    }
+    if (index >= RANGES_FIRST_CLIENT) {
+        ranges_on_closed(sim, index);
         return;
     }
     if (index == SCANS_CLIENT) {

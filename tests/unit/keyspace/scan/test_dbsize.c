@@ -76,7 +76,7 @@ static void fixture_init(struct fixture *f)
     for (uint16_t p = 0; p < PARTITIONS; p++) {
         vnode_set_transfer(&f->layer.vnodes, p, &behind);
     }
-    dbsize_init(&f->dbsize, &f->layer);
+    dbsize_init(&f->dbsize, &f->layer, NULL /* protocol */);
     member_set_reach(&f->env, PEER, REACH_LIVE, true /* new connection */);
     env_set_now(&f->env, (struct now){1000000000, 1750000000000});
     dbsize_start(&f->dbsize, (struct count_query){.timeout_ms = TIMEOUT_MS},

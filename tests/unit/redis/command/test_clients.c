@@ -291,6 +291,7 @@ TEST(a_query_may_outlive_its_client_and_its_node)
         [CLUSTER_QUERY_TRANSACTION] = "INCR a\r\n",
         [CLUSTER_QUERY_LIST] = "SCAN 0\r\n",
         [CLUSTER_QUERY_COUNT] = "DBSIZE\r\n",
+        [CLUSTER_QUERY_RANGE_LOCK] = "FLUSHDB\r\n",
         [CLUSTER_QUERY_CHANGES] = "RF.CHANGES READ c BLOCK 0\r\n",
         [CLUSTER_QUERY_LOG] = "RF.SNAPSHOT LOG 0 \"\\x00\" 0\r\n",
         [CLUSTER_QUERY_FLUSHED] = "RF.FLUSHED LIST 0\r\n",
@@ -303,7 +304,7 @@ TEST(a_query_may_outlive_its_client_and_its_node)
     for (unsigned i = 0; i < 3 * ARRAY_COUNT(COMMANDS); i++) {
         struct fake *fake = fake_ready(LISTENER_STANDALONE);
         unsigned kind = i / 3;
-        fake->later = true;
+        fake->later = fake->delays_range_locks = true;
         fake_send(fake, 1, COMMANDS[kind]);
         if (kind == CLUSTER_QUERY_SHARE_USERS) {
             fake_answer(fake, 0); /* The transaction that changes the catalog. */

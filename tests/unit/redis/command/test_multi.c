@@ -259,8 +259,8 @@ TEST(one_data_command_needs_no_transaction_but_two_do)
            "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:0\r\n");
     fake_ask(fake, 1, "MULTI\r\nSET a 2\r\nSET b 2");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "EXEC"), "consistency = linearizable"));
-    fake->options.consistency = CONSISTENCY_LINEARIZABLE;
     expect(fake, "MULTI\r\nDBSIZE\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
+    fake->options.consistency = CONSISTENCY_LINEARIZABLE;
     fake_ask(fake, 1, "MULTI\r\nSET a 2\r\nRF.DEL a");
     expect_prefix(fake, "EXEC", "-EXECABORT Transaction discarded because of: 'rf.del' cannot");
     expect(fake, "GET a", "$1\r\n1\r\n");

@@ -184,6 +184,8 @@ static void a_lone_flush_restores_an_absence(void)
     cast_one_set(4);
     struct command *copy = run_with(D, "copy x z", .is_postponed = true);
     flush_on_a_alone();
+    crash("A"); /* A forgets which version the flush has removed (txn/commit/absence.h). */
+    restart("A");
     commit(copy);
     cut("A");
     run(B, "get x");
