@@ -289,9 +289,8 @@ bool hints_are_gone(struct sim *sim, char *detail, size_t detail_size)
 
 /* -- The final value. */
 
-/* Return whether `later` must outrank `earlier`.
- *
- * Excuse: With a sloppy quorum, only the final value of a key is checked. Its writes are ordered by
+/* Return whether `later` must outrank `earlier`. */
+/* Excuse: With a sloppy quorum, only the final value of a key is checked. Its writes are ordered by
  * clocks, so one need not replace another that has ended less than the error of the clocks before,
  * or whose outcome is unknown, or in a run in which clocks jump. */
 static bool replaces(const struct sim *sim, const struct history_op *later,

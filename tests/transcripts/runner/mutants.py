@@ -44,7 +44,7 @@ KILLED_BY = {
     "hint_wait_not_reported": "a_late_hint_revives_no_key",
     "hint_wait_not_stored": "the_wait_for_hints_survives_a_restart",
     "hint_wait_skips_absent": "a_late_hint_revives_no_key",
-    "hint_answer_omits_hints": "a_late_hint_of_a_former_replica_revives_no_key",
+    "hint_answer_omits_hints": "a_live_fallback_holds_tombstones_back",
     "hint_answer_too_soon": "a_delivered_hint_is_named_until_it_has_spread",
     "stale_hints_delivered": "a_stale_store_delivers_no_hint",
     "leave_drops_hints": "a_member_leaves_after_its_hints",

@@ -128,7 +128,8 @@ TEST(a_corrupt_hint_may_have_another_size_than_was_counted)
         hints.count = 2;
         hints.bytes = 200;
         for (uint64_t sequence = 1; sequence <= 3; sequence++) { /* The last was never counted. */
-            hint_drop(&hints, 0, sequence, size, HINT_CORRUPT);
+            hint_drop(&hints, (struct hint_place){.sequence = sequence, .size = size},
+                      HINT_CORRUPT);
         }
         ck_assert_uint_eq(hints.count, 0);
         ck_assert_uint_eq(hints.bytes, 0);
@@ -137,5 +138,14 @@ TEST(a_corrupt_hint_may_have_another_size_than_was_counted)
 }
 END_TEST
 
-UNIT_MAIN(a_hint_survives_encoding, a_corrupt_hint_is_refused,
-          a_corrupt_hint_may_have_another_size_than_was_counted)
+TEST(the_store_is_nearly_full_from_80_percent_on)
+{
+    struct env env = {.config = &(struct options){.hint_bytes_max = 1000}};
+
+    ck_assert(!hints_are_nearly_full(&(struct hints){.env = &env, .bytes = 799}));
+    ck_assert(hints_are_nearly_full(&(struct hints){.env = &env, .bytes = 800}));
+}
+END_TEST
+
+UNIT_MAIN(the_store_is_nearly_full_from_80_percent_on, a_hint_survives_encoding,
+          a_corrupt_hint_is_refused, a_corrupt_hint_may_have_another_size_than_was_counted)
