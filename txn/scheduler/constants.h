@@ -79,6 +79,8 @@ enum {
     BATCH_LOAD_SIZE_MAX = VIEW_SIZE_MAX / 2,
     /* Up to this size, the output of a failed program is not worth the copy that frees it. */
     OUTPUT_KEEP_SIZE = 64 * 1024,
+    /* Each look ahead in a pipeline loads one more level of its collections. */
+    LOOK_AHEADS_MAX = 4,
     /* These reads fill a disk's queue, and leave room in the links for other requests. */
     LOADS_IN_FLIGHT_MAX = 256,
 };

@@ -329,6 +329,10 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
         end_load(executor, 0 /* disk_us */);
         return OUTCOME_DONE;
     }
+    if (executor->is_looking_ahead) {
+        return OUTCOME_BUSY;
+    }
+    executor->look_aheads = LOOK_AHEADS_MAX; /* Work outside the view must not be abandoned. */
     txn_job_pin(job);
     if (job->route == TXN_ROUTE_BACK) {
         return OUTCOME_BUSY;
@@ -344,6 +348,7 @@ static void next_job(struct txn_executor *executor)
     ASSERT(executor->cursor != executor->jobs);
     executor->cursor = executor->cursor->next;
     executor->program = 0;
+    executor->look_aheads = 0;
     executor->resuming = false;
     executor->job_start = txn_view_begin(executor->view);
 }
@@ -610,6 +615,32 @@ static void note_load_sizes(struct txn_executor *executor)
     }
 }
 
+/* The current program of a pipeline waits for a record that it has not declared, such as a page.
+ * The later programs probably need such records too, and would wait for them one after another. So
+ * they all run now, each until it has to wait, and only for the sake of their loads. The current
+ * program then begins again. */
+static void look_ahead(struct txn_executor *executor, struct txn_job *job, uint64_t end_ns)
+{
+    const struct quorum_io *io = &executor->env->options.io;
+    struct txn_view *view = executor->view;
+
+    executor->look_aheads++;
+    executor->is_looking_ahead = true;
+    for (uint32_t next = executor->program + 1;; next++) {
+        txn_view_rollback(view, executor->program_start, false /* keep_reads */);
+        (void)txn_view_begin(view);
+        job->output.size = job->programs[executor->program].output_start;
+        if (next == job->programs_count || txn_view_memory(view) > LIKELY_SIZE_MAX ||
+            txn_clock_ns(executor->env) >= end_ns) {
+            break;
+        }
+        txn_view_set_splices(view, &job->programs[next].splices);
+        (void)io->txn_execute(io->context, job->programs[next].code, view, &job->output);
+    }
+    executor->is_looking_ahead = executor->resuming = false;
+    end_program(executor);
+}
+
 /* Return true if the failure of the program that has just ended may pass soon. The whole job must
  * then wait, because its later programs must not overtake this one. */
 static bool holds_up_job(const struct txn_executor *executor, const struct txn_job *job)
@@ -641,21 +672,11 @@ static void next_program(struct txn_executor *executor, struct txn_job *job)
     executor->claimed = txn_view_memory(executor->view);
 }
 
-/* Run the current program once. Return false if it has to wait for records or for its next turn.
- *
- * For example, a batch on n1 has two jobs: INCR a, and then a script that reads a and b. Both run
- * in one view, so the script sees the incremented value. If b has not been loaded, the script
- * yields, and a later call resumes it. If the first job had made the view larger than
- * VIEW_SIZE_MAX, the second would be evicted from the batch before it starts, and the first would
- * commit without it. */
-static bool execute(struct txn_executor *executor)
+/* Return false if the current job has instead left the attempt, or has ended without running. */
+static bool may_run(struct txn_executor *executor, struct txn_job *job)
 {
-    struct txn_job *job = current_job(executor);
-    struct txn_program *program = &job->programs[executor->program];
-    bool is_new_job = executor->program == 0 && !executor->resuming;
+    bool is_new_job = executor->program == 0 && !executor->resuming && executor->look_aheads == 0;
 
-    ASSERT(executor->program < job->programs_count);
-    ASSERT(!is_loading(executor));
     if (is_new_job && executor->cursor == executor->jobs->next) {
         bool is_first_overflow = job->load_size == 0;
         note_load_sizes(executor);
@@ -665,20 +686,41 @@ static bool execute(struct txn_executor *executor)
             while (executor->cursor != executor->jobs) {
                 evict_job(executor);
             }
-            return true;
+            return false;
         }
     }
     if (is_late(executor, job) || executor->has_dropped_loads ||
         (is_new_job && executor->cursor != executor->jobs->next &&
          txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
         evict_job(executor);
-        return true;
+        return false;
     }
     if (job->route == TXN_ROUTE_INQUIRY) {
         fail_job(executor, OUTCOME_SCRIPT_LOST, partition_of_key(executor->env, job->id));
+        return false;
+    }
+    return true;
+}
+
+/* Run the current program once. Return false if it has to wait for records or for its next turn.
+ *
+ * For example, a batch on n1 has two jobs: INCR a, and then a script that reads a and b. Both run
+ * in one view, so the script sees the incremented value. If b has not been loaded, the script
+ * yields, and a later call resumes it. If the first job had made the view larger than
+ * VIEW_SIZE_MAX, the second would be evicted from the batch before it starts, and the first would
+ * commit without it. */
+static bool execute(struct txn_executor *executor, uint64_t end_ns)
+{
+    struct txn_job *job = current_job(executor);
+    struct txn_program *program = &job->programs[executor->program];
+    bool is_first_call = !executor->resuming;
+
+    ASSERT(executor->program < job->programs_count);
+    ASSERT(!is_loading(executor));
+    if (!may_run(executor, job)) {
         return true;
     }
-    if (!executor->resuming) {
+    if (is_first_call) {
         executor->program_start = txn_view_begin(executor->view);
         txn_view_set_splices(executor->view, &program->splices);
         program->output_start = job->output.size;
@@ -702,6 +744,11 @@ static bool execute(struct txn_executor *executor)
     if (executor->resuming && must_return(job)) {
         evict_job(executor);
         return true;
+    }
+    if (executor->resuming && is_first_call && is_loading(executor) && !job->has_script &&
+        executor->program + 1 < job->programs_count && executor->look_aheads < LOOK_AHEADS_MAX) {
+        look_ahead(executor, job, end_ns);
+        return false;
     }
     if (executor->resuming) {
         note_yield(executor, job);
@@ -1159,7 +1206,7 @@ static void run_programs(struct txn_executor *executor, uint64_t end_ns)
     start_wanted_loads(executor);
     for (unsigned left = PROGRAMS_PER_RUN;
          left > 0 && !is_loading(executor) && executor->cursor != executor->jobs; left--) {
-        if (!execute(executor) || executor->worked_until_ns >= end_ns) {
+        if (!execute(executor, end_ns) || executor->worked_until_ns >= end_ns) {
             return;
         }
     }

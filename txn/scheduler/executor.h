@@ -105,10 +105,12 @@ struct txn_executor {
     bool has_dropped_loads;    /* For a late job. The jobs after it must run in another attempt. */
 
     /* The position of the execution. */
-    struct list *cursor; /* The current job, or `jobs` at the end. */
-    uint32_t program;    /* The current program of that job. */
-    bool resuming;       /* The current program has yielded. */
-    bool awaits_others;  /* It has called txn_view_await_others. */
+    struct list *cursor;   /* The current job, or `jobs` at the end. */
+    uint32_t program;      /* The current program of that job. */
+    bool resuming;         /* The current program has yielded. */
+    uint8_t look_aheads;   /* How often the later programs of that job have run for their loads. */
+    bool is_looking_ahead; /* One of them is running in that way. */
+    bool awaits_others;    /* It has called txn_view_await_others. */
     /* 1 + the index of an entry whose key has changed between two of its reads; 0: none. */
     uint32_t changed;
     bool checks_token;       /* The record of its token has yet to be looked up. */
