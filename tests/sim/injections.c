@@ -142,6 +142,20 @@ static void inject_lost_write(struct sim *sim, struct sim_key *key, const struct
     check_run(sim);
 }
 
+/* Let the audit find a value that a later DEL has deleted. */
+static void inject_revival(struct sim *sim, struct sim_key *key, const struct example *example)
+{
+    (void)example;
+    key->history.count = 0;
+    add_op(key, 1, OLD, 0);
+    add_op(key, 5, 0, 0);
+    key->history.ops[1].kind = LIN_DEL;
+    for (unsigned i = 0; i < SIM_NODES_MAX; i++) {
+        key->audit_value[i] = OLD;
+    }
+    check_run(sim);
+}
+
 /* Let a read miss an early write now. */
 static void inject_stale_read(struct sim *sim, struct sim_key *key, const struct example *example)
 {
@@ -338,6 +352,7 @@ static const struct injection {
     {ANOMALY_DISJOINT_QUORUMS, inject_stale_read, CHECK_QUORUM, KEY_QUORUM, true},
     {ANOMALY_LOST_WRITE, inject_lost_write, CHECK_LINEARIZABLE, KEY_PLAIN, false},
     {ANOMALY_LOST_SLOPPY_WRITE, inject_lost_write, CHECK_HINT, KEY_SLOPPY, false},
+    {ANOMALY_LOST_SLOPPY_WRITE, inject_revival, CHECK_HINT, KEY_SLOPPY, false},
     {ANOMALY_UNSETTLED, inject_late_write, CHECK_SETTLING, KEY_PLAIN, false},
     {ANOMALY_UNLISTED, inject_listing, CHECK_CONVERGENCE, KEY_PLAIN, false},
     {ANOMALY_CHANGED_RECORD, inject_removal, CHECK_VERSION_LOST, KEY_PLAIN, false},
