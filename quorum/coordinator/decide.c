@@ -69,16 +69,21 @@ static void refuse_siblings(struct coordinator *coordinator, struct request *req
     request_finish(coordinator, request, OUTCOME_TOO_MANY_SIBLINGS);
 }
 
-/* Run before a single-phase write. Handles possibly lost siblings and the limit
- * on siblings. */
+/* Run before a single-phase write. Handles possibly lost siblings, the clock of a causal write, and
+ * the limit on siblings. */
 static bool may_write_single_phase(struct coordinator *coordinator, struct request *request,
                                    const struct local_record *local)
 {
     if (request->state == REQUEST_DECIDING) { /* The query below has completed. */
-        notfound_on_responses(coordinator, request, local->object);
-    } else if (notfound_must_query(coordinator, request, local)) {
-        query_start(coordinator, request, local);
-        return false;
+        if (request->doubts_record) {
+            notfound_on_responses(coordinator, request, local->object);
+        }
+    } else {
+        request->doubts_record = notfound_must_query(coordinator, request, local);
+        if (request->doubts_record || request_needs_clocks(coordinator, request)) {
+            query_start(coordinator, request, local);
+            return false;
+        }
     }
     if (causal_exceeds_sibling_limit(coordinator, request, local->object)) {
         refuse_siblings(coordinator, request);

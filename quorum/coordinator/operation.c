@@ -10,6 +10,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/members.h"
 #include "quorum/record/page.h"
+#include "quorum/record/sibling.h"
 #include "quorum/round/messages.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/layer.h"
@@ -403,14 +404,15 @@ void put_describe(struct coordinator *coordinator, struct request *request,
 bool put_is_outranked(const struct request *request, const struct object *local)
 {
     const struct op *op = &request->op;
-    const struct version *top = object_top(local);
+    struct version version = {.kind = VERSION_VALUE};
 
     for (uint32_t i = 0; i < op->context_count; i++) {
         if (object_find(local, op->context[i].dot) != NULL) {
-            return false; /* A sibling yields to no rank. */
+            return false; /* The write must still name it. */
         }
     }
-    return top != NULL && rank_compare(rank_of(top), op->rank) >= 0;
+    rank_assign(&version, op->rank);
+    return object_outranks(local, &version);
 }
 
 /* The `build` step of OP_STEP_WRITE: a copy of the version that the client's node has ranked. */
@@ -441,7 +443,8 @@ static struct new_version copy_build(struct coordinator *coordinator, struct req
 /* -- RF.GET, RF.SET and RF.DEL: siblings and causal contexts.
  *
  * Dynamo, section 4.4: a read returns all concurrent versions with a context, and a write replaces
- * exactly the versions in its context. A causal write therefore needs no query phase. */
+ * exactly the versions in its context. A causal write therefore reads nothing. record/sibling.h has
+ * the rule for plain values. */
 
 static void sort_newest_first(struct version *versions, uint32_t count)
 {
@@ -469,6 +472,7 @@ static enum decision causal_decide_get(struct coordinator *coordinator, struct r
     uint32_t live = 0, context_count = 0;
     struct version shown;
     bool has_value = object_visible_value(object, request->wall_ms, &request->arena, &shown);
+    bool has_floor = env_uses_floors(coordinator->env, object);
 
     ASSERT(request->op.kind == OP_CAUSAL_GET);
     if (omitted_size(request, object,
@@ -478,7 +482,12 @@ static enum decision causal_decide_get(struct coordinator *coordinator, struct r
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         bool winner = has_value && dot_equal(version->dot, shown.dot);
-        context[context_count++] = (struct seen_dot){version->dot, version->timestamp};
+        if (version->kind != VERSION_TTL_MARK) {
+            context[context_count++] = (struct seen_dot){version->dot, version->timestamp};
+        }
+        if (has_floor) {
+            request->result.floor = rank_max(request->result.floor, version_floor(version));
+        }
         if (winner ||
             (version->kind <= VERSION_VALUE && !version_is_gone(version, request->wall_ms))) {
             siblings[live] = winner ? shown : *version; /* Counters are added to the winner. */
@@ -495,6 +504,18 @@ static enum decision causal_decide_get(struct coordinator *coordinator, struct r
     return DECISION_READ;
 }
 
+/* Return true if the context of a causal write covers `version`. */
+static bool has_seen(const struct op *op, const struct version *version)
+{
+    for (uint32_t i = 0; i < op->context_count; i++) {
+        if (dot_equal(op->context[i].dot, version->dot)) {
+            return true;
+        }
+    }
+    return version->kind == VERSION_VALUE && !version_is_sibling(version) &&
+           rank_compare(version_first_rank(version), op->floor) <= 0;
+}
+
 bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
                                   const struct request *request, const struct object *local)
 {
@@ -505,19 +526,23 @@ bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
     const struct options *config = coordinator->env->config;
     uint64_t count_max = config->siblings_max;
     uint64_t size_max = MIN(config->max_value_bytes, (uint64_t)SIBLINGS_SIZE_MAX);
-    uint32_t remaining = 0;
+    uint32_t remaining = 0, replaced = 0;
     uint64_t size = request->op.value.size;
 
     if (request->op.kind != OP_CAUSAL_SET) {
         return false; /* A delete adds only a tombstone, and is always allowed. */
     }
     for (uint32_t i = 0; i < local->versions_count; i++) {
-        bool replaced = false;
-        for (uint32_t j = 0; j < request->op.context_count; j++) {
-            replaced = replaced || dot_equal(request->op.context[j].dot, local->versions[i].dot);
+        const struct version *version = &local->versions[i];
+        if (version_deletes(version) || version->kind == VERSION_TTL_MARK) {
+            continue;
         }
-        remaining += !replaced;
-        size += replaced ? 0 : local->versions[i].payload.size;
+        if (has_seen(&request->op, version)) {
+            replaced++;
+        } else {
+            remaining++;
+            size += version->payload.size;
+        }
     }
     /* Each replica applies the limits to its own copy, so concurrent writes can exceed them. */
     if (request->op.restores) {
@@ -525,7 +550,7 @@ bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
         size_max = RESTORED_SIZE_MAX;
     }
     /* A context may cover only some of the siblings, so a write that leaves fewer must pass. */
-    bool is_merge = local->versions_count - remaining > 1;
+    bool is_merge = replaced > 1;
     return (remaining >= count_max && !is_merge) || (remaining > 0 && size > size_max);
 }
 
@@ -537,20 +562,35 @@ static struct new_version causal_build(struct coordinator *coordinator, struct r
     const struct object *local = found->local.object;
     struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, op->context_count + 1);
     struct new_version write = {.replaced = dots};
-    uint64_t newest = 0;
+    struct rank floor = MUTANT(context_ignored) ? (struct rank){0} : op->floor;
+    uint64_t newest = floor.timestamp;
 
     ASSERT(request_is_causal(request));
     request->result.removed = 0;
     for (uint32_t i = 0; i < op->context_count && !MUTANT(context_ignored); i++) {
-        const struct version *version = object_find(local, op->context[i].dot);
-        request->result.removed += version != NULL && !version_is_gone(version, request->wall_ms);
+        const struct version *version =
+            round_find_version(&request->round, local, op->context[i].dot);
+        if (version != NULL) { /* A context from before feature level 4 has no floor. */
+            floor = rank_max(floor, version_floor(version));
+        }
         if (put_may_replace(request, local, op->context[i].dot)) {
             dots[write.replaced_count++] = op->context[i].dot;
         }
         newest = MAX(newest, op->context[i].timestamp);
     }
+    for (uint32_t i = 0; i < local->versions_count; i++) {
+        const struct version *version = &local->versions[i];
+        if (has_seen(op, version) && !version_is_gone(version, request->wall_ms)) {
+            request->result.removed++;
+            newest = MAX(newest, version->timestamp);
+        }
+    }
     write.version = put_new_version(coordinator, request, newest);
     write.version.flags |= VERSION_CAUSAL;
+    if (env_uses_floors(coordinator->env, local) || op->floor.timestamp != 0) {
+        version_set_floor(&write.version, floor);
+        request->result.floor = floor;
+    }
     return write;
 }
 

@@ -236,6 +236,12 @@ void query_start(struct coordinator *coordinator, struct request *request,
     } else if (request_is_causal(request) || needs_confirmation(coordinator, request, object)) {
         query.preferred = tally_max(round->r, tally_of_count(round->r, 2));
     }
+    if (request_needs_clocks(coordinator, request)) {
+        query.preferred = tally_max(query.need, tally_of_majority(round->r));
+        if (!request_is_sloppy(request)) { /* A sloppy write may do without a majority. */
+            query.need = query.preferred;
+        }
+    }
     request_move(coordinator, request, REQUEST_QUERYING);
     /* RF.EXPLAIN could not describe a listed version that this node replaces during the query. */
     if (!round_query(round, request->op.kind == OP_EXPLAIN ? &NO_VERSIONS : object, &query)) {

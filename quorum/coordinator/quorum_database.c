@@ -12,6 +12,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/meta.h"
+#include "quorum/record/sibling.h"
 #include "quorum/round/messages.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/orphan_set.h"
@@ -348,6 +349,20 @@ static void increment_amend(struct coordinator *coordinator, struct request *req
 
 /* -- Active expiry. */
 
+/* Return true if the key has expired causal values, and the request has asked all replicas. */
+static bool ends_siblings(const struct env *env, const struct request *request,
+                          const struct object *object, int64_t wall_ms)
+{
+    return request->op.r == ROUND_ALL_REPLICAS && object_awaits_all_replicas(env, object, wall_ms);
+}
+
+/* Return true if the key has expired versions that a replica must not delete by itself. */
+static bool has_expired(const struct env *env, const struct request *request,
+                        const struct object *object, int64_t wall_ms)
+{
+    return object_has_hidden(object, wall_ms) || ends_siblings(env, request, object, wall_ms);
+}
+
 /* The `decide` step of active expiry. Nothing is written unless the key has expired versions, or
  * the tombstone of a flush that was lost. */
 static enum decision increment_decide_expiry(struct coordinator *coordinator,
@@ -357,7 +372,11 @@ static enum decision increment_decide_expiry(struct coordinator *coordinator,
     ASSERT(request->op.kind == OP_DELETE_EXPIRED);
     put_report_previous(coordinator, request, found);
     const struct object *object = &found->merged.object;
-    if (object_has_hidden(object, object_expired_ms(coordinator->env, object))) {
+    int64_t wall_ms = object_expired_ms(coordinator->env, object);
+    if (has_expired(coordinator->env, request, object, wall_ms)) {
+        /* If only a mark is left, the value has been replaced, so no event is due. */
+        request->result.found |=
+            object_winner(object, 0) == NULL && !object_has_hidden(object, wall_ms);
         return DECISION_WRITE;
     }
     if (range_tombstone_find_stranded(coordinator->vnodes, request->op.key, object) == NULL) {
@@ -405,21 +424,32 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
     int64_t wall_ms = object_expired_ms(coordinator->env, object);
     const struct version *newest = NULL;
 
-    if (!object_has_hidden(object, wall_ms)) {
-        write.version = tombstone_above(object_top(object), next_dot(coordinator, request));
+    if (!has_expired(coordinator->env, request, object, wall_ms)) {
+        write.version = tombstone_above(
+            range_tombstone_find_stranded(coordinator->vnodes, request->op.key, object),
+            next_dot(coordinator, request));
         return write;
     }
+    bool has_dead = ends_siblings(coordinator->env, request, object, wall_ms);
+    struct rank floor = {0};
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (is_expired(object, version, wall_ms)) {
+        if (is_expired(object, version, wall_ms) ||
+            (has_dead && sibling_is_dead(object, version, wall_ms))) {
             if (newest == NULL || version_compare_rank(version, newest) > 0) {
                 newest = version;
             }
-            replaced[write.replaced_count++] = version->dot;
+            floor = rank_max(floor, version_floor(version));
+            if ((version->flags & VERSION_IMPLIED) == 0 || !has_dead) {
+                replaced[write.replaced_count++] = version->dot;
+            }
         }
     }
     ASSERT(newest != NULL); /* increment_decide_expiry has found one. */
     write.version = tombstone_above(newest, next_dot(coordinator, request));
+    if ((has_dead || object_has_floor(object)) && !MUTANT(expiry_removes_siblings)) {
+        version_set_floor(&write.version, floor); /* Older siblings stay. */
+    }
     return write;
 }
 
@@ -475,8 +505,8 @@ static struct new_version evict_build(struct coordinator *coordinator, struct re
 /* -- EXPIRE, PERSIST and GETEX: changes the TTL of a stored value.
  *
  * A TTL update writes the value again under a new dot, but keeps the value's timestamp. It
- * therefore never overwrites a concurrent SET (record/object.h). A time in the past deletes the
- * key. */
+ * therefore never overwrites a concurrent SET (record/object.h). A causal value gets a mark
+ * instead (record/sibling.h). A time in the past deletes the key. */
 
 static bool deletes_key(const struct request *request)
 {
@@ -580,6 +610,12 @@ static struct new_version ttl_update_build(struct coordinator *coordinator, stru
     if (value == NULL) {
         return edit_build_ttl(coordinator, request, found, expiry_ms);
     }
+    if (version_is_sibling(value) && env_uses_floors(coordinator->env, merged) &&
+        !MUTANT(ttl_update_copies_sibling)) {
+        struct version mark = mark_make(sibling_marked_rank(merged, value), expiry_ms);
+        mark.dot = next_dot(coordinator, request);
+        return (struct new_version){.version = mark};
+    }
     struct dot *dots = put_replaced_dots(request, found, &count);
     struct new_version write = {.version = *value, .replaced = dots};
     for (uint32_t i = 0; i < count; i++) {
@@ -613,7 +649,7 @@ static void ttl_update_amend(struct coordinator *coordinator, struct request *re
     if (!MUTANT(ttl_update_omits_counts)) {
         increment_amend(coordinator, request, found, updated);
     }
-    if (message->write.versions_count > 1 ||
+    if (message->write.versions_count > 1 || message->write.versions[0].kind == VERSION_TTL_MARK ||
         (message->write.versions[0].flags & (VERSION_HAS_ORIGIN | VERSION_TRANSACTIONAL)) !=
             VERSION_HAS_ORIGIN) {
         return;

@@ -92,6 +92,7 @@ struct request {
     uint64_t large_bytes_before;
     bool has_awaited_disk;
     uint64_t held_bytes;    /* See request_hold_values. */
+    bool doubts_record;     /* A causal write queries in order to find lost siblings. */
     bool needs_payload;     /* A read repair has to send the separate payload. */
     bool has_awaited_locks; /* Newer locks are ignored, and `wall_ms` stays. */
     struct upload *upload;  /* At the client's node, if the value was sent ahead; or NULL. */
@@ -156,6 +157,9 @@ bool request_writes(const struct request *request);
 bool request_stores_value(const struct request *request);
 /* Return true for RF.SET and RF.DEL, which replace exactly the versions in their context. */
 bool request_is_causal(const struct request *request);
+/* Return true for a causal write that must outrank every plain write that a majority has
+ * acknowledged. It first asks a majority, whose responses advance this node's hybrid clock. */
+bool request_needs_clocks(const struct coordinator *coordinator, const struct request *request);
 /* Return true if the operation must be ordered with transactions: a linearizable read, SET, DEL,
  * flush or bulk write. */
 bool request_is_ordered(const struct request *request);

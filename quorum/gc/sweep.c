@@ -249,7 +249,9 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     }
     range_tombstone_apply(sweep->vnodes, key, &object, false);
     int64_t limit_ms = object_expired_ms(env, &object);
-    unsigned expired = object_expire(&object, limit_ms, &env->step);
+    bool awaits_all = object_awaits_all_replicas(env, &object, limit_ms);
+    bool may_expire = !awaits_all || MUTANT(sibling_expires_alone);
+    unsigned expired = may_expire ? object_expire(&object, limit_ms, &env->step) : 0;
     /* Advance the HLC past the expiry, so that a scrub does not take it for corruption after the
      * wall clock is set back (scrub/compare.c). */
     hlc_observe(env,
@@ -270,18 +272,21 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         orphan_set_note(sweep->orphans, key, &object, NULL);
         is_stranded = range_tombstone_find_stranded(sweep->vnodes, key, &object) != NULL;
     }
+    uint32_t versions = object.versions_count;
     vnode_prune_residual(partition, &object);
     env->stats.versions_expired += expired;
     env->stats.tombstones_collected += collected;
     bool compacts = convergent_needs_compaction(&object, limit_ms, &env->step);
     if (expired > 0 || collected || object.residual_count != residual ||
-        store_is_stale(sweep->store, key)) {
+        object.versions_count != versions || store_is_stale(sweep->store, key)) {
         store_save(sweep->store, key, &object, before);
     } else {
         sweep_schedule_tombstone(sweep->schedule, key, &object, waits /* fresh */);
     }
     bool gone = expired > 0 && !has_value(&object) && !key_is_internal(key);
-    if (object_has_hidden(&object, limit_ms)) {
+    if (awaits_all) {
+        delete_with_all(sweep, key, false /* compacts */, self == 0);
+    } else if (object_has_hidden(&object, limit_ms)) {
         delete_expired(sweep, index, key);
     } else if (compacts) {
         delete_with_all(sweep, key, true /* compacts */, self == 0);

@@ -3,6 +3,7 @@
 
 #include "base/mutant.h"
 #include "quorum/record/key.h"
+#include "quorum/record/sibling.h"
 #include "ring/membership/configuration.h"
 
 enum {
@@ -23,7 +24,9 @@ enum {
     ITEM_HAS_VALUE = 64,
     ITEM_IS_SEPARATE = 128,
     ITEM_KEEPS_VALUE = 256,
-    ITEM_FLAGS = 511,
+    ITEM_HAS_BASE = 512, /* This and the next need feature level 4. */
+    ITEM_IS_MARK = 1024,
+    ITEM_FLAGS = 2047,
 };
 
 /* Read a varint, and fail the reader if it exceeds `max`. */
@@ -213,7 +216,9 @@ static uint16_t flags_of(const struct attempt_item *item)
                   (item->latest_hlc != 0 ? ITEM_WAS_LATEST : 0) | (has_stamp ? ITEM_HAS_STAMP : 0) |
                   (item->version.kind == VERSION_VALUE ? ITEM_HAS_VALUE : 0) |
                   (version_is_separate(&item->version) ? ITEM_IS_SEPARATE : 0) |
-                  (item->version.payload_absent ? ITEM_KEEPS_VALUE : 0));
+                  (item->version.payload_absent ? ITEM_KEEPS_VALUE : 0) |
+                  ((item->version.flags & VERSION_HAS_BASE) != 0 ? ITEM_HAS_BASE : 0) |
+                  (item->version.kind == VERSION_TTL_MARK ? ITEM_IS_MARK : 0));
 }
 
 void attempt_item_encode(const struct attempt_item *item, struct buf *out)
@@ -244,6 +249,12 @@ void attempt_item_encode(const struct attempt_item *item, struct buf *out)
     if (item->writes) {
         put_rank(out, rank_of(&item->version));
         put_sized(out, item->replaced);
+    }
+    if ((flags & ITEM_HAS_BASE) != 0) {
+        base_encode(item->version.base, out);
+    }
+    if ((flags & ITEM_IS_MARK) != 0) {
+        buf_put_varint(out, (uint64_t)item->version.expiry_ms);
     }
     if ((flags & ITEM_HAS_VALUE) != 0) {
         buf_put_u8(out, item->version.type);
@@ -293,6 +304,15 @@ static void read_what_is_written(struct reader *in, uint64_t flags, struct attem
         return;
     }
     rank_assign(version, rank);
+    if ((flags & ITEM_HAS_BASE) != 0) {
+        version->flags |= VERSION_HAS_BASE;
+        version->base = base_decode(in);
+    }
+    if ((flags & ITEM_IS_MARK) != 0) {
+        rank.revision--;
+        *version = mark_make(rank, (int64_t)read_up_to(in, INT64_MAX));
+        in->failed |= !item->reads || (flags & ITEM_HAS_VALUE) != 0;
+    }
     if ((flags & ITEM_HAS_VALUE) != 0) {
         version->kind = VERSION_VALUE;
         version->type = reader_u8(in);

@@ -79,8 +79,8 @@ struct attempt_item {
     int64_t expiry_ms; /* Of a value that was live, in Unix ms; 0: never. */
     int64_t stale_ms;  /* Unix ms; 0: never. From this time on, what was read no longer holds. */
 
-    /* A value or a tombstone, with its rank and without a dot. If its payload is absent, the item
-     * keeps the separate value that was read (txn/commit/kept_value.h). */
+    /* A value, a tombstone or a mark, with its rank and without a dot. If its payload is absent,
+     * the item keeps the separate value that was read (txn/commit/kept_value.h). */
     struct version version;
     struct bytes replaced; /* The dots of the causal versions that it replaces, 16 bytes each. */
     struct attempt_job job;

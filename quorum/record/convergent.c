@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/record/counter.h"
+#include "quorum/record/sibling.h"
 #include "quorum/record/timestamp.h"
 
 #include <math.h>
@@ -166,8 +167,7 @@ bool convergent_adds(const struct version *version)
 
 /* -- Superseded versions (rules 3 and 4 of model/convergent_model.py). */
 
-/* Return the timestamp at or below which `version` deletes all entries. */
-static uint64_t version_floor(const struct version *version)
+uint64_t convergent_floor(const struct version *version)
 {
     if (version->kind == VERSION_CONVERGENT) {
         return header_of(version).floor;
@@ -182,7 +182,7 @@ static uint64_t object_floor(const struct object *object)
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (!MUTANT(convergent_flush_not_trimmed) || (version->flags & VERSION_IMPLIED) == 0) {
-            floor = MAX(floor, version_floor(version));
+            floor = MAX(floor, convergent_floor(version));
         }
     }
     return floor;
@@ -215,13 +215,14 @@ bool convergent_supersedes(const struct version *held, const struct version *ver
         held->timestamp > version->timestamp && includes(held, version)) {
         return !MUTANT(convergent_included_version_kept);
     }
-    /* The floor stands for a tombstone. A counter deletes no string, so it cannot take its place.
-     */
-    if ((held->kind == VERSION_COUNTER || held->kind == VERSION_COUNTER_TTL) &&
-        version_floor(version) != 0 && !MUTANT(convergent_counter_drops_floor)) {
+    /* The floor stands for a tombstone. A counter deletes no string, and a causal write only what
+     * it has seen, so these cannot take its place. */
+    if ((held->kind == VERSION_COUNTER || held->kind == VERSION_COUNTER_TTL ||
+         held->kind == VERSION_TTL_MARK || version_has_floor(held)) &&
+        convergent_floor(version) != 0 && !MUTANT(convergent_counter_drops_floor)) {
         return false;
     }
-    return version->timestamp <= version_floor(held) &&
+    return version->timestamp <= convergent_floor(held) &&
            (!MUTANT(convergent_floor_spares_strings) || version->kind == VERSION_CONVERGENT);
 }
 
@@ -263,8 +264,9 @@ void convergent_rank(struct object *object, struct arena *arena)
 
     for (uint32_t i = 0; i < all.versions_count; i++) {
         const struct version *version = &all.versions[i];
-        /* Like a DEL, a floor spares the siblings that its write has not seen. */
-        bool stays = (version->flags & VERSION_CAUSAL) != 0 && version->kind != VERSION_TOMBSTONE;
+        /* Like a DEL, a floor spares marks, and the causal values of earlier feature levels. */
+        bool stays = (version->flags & VERSION_CAUSAL) != 0 && version->kind != VERSION_TOMBSTONE &&
+                     !version_has_floor(version);
         for (uint32_t j = 0; j < all.versions_count && !stays; j++) {
             const struct version *held = &all.versions[j];
             if ((held->kind == VERSION_CONVERGENT || version->kind == VERSION_CONVERGENT) &&

@@ -31,6 +31,8 @@ bool convergent_is_valid(const struct version *version);
 bool convergent_is_empty(const struct version *version);
 /* Return true if the write of a VERSION_CONVERGENT has added or overwritten an entry. */
 bool convergent_adds(const struct version *version);
+/* Return the timestamp at or below which a version of any kind deletes all entries. */
+uint64_t convergent_floor(const struct version *version);
 /* Return true if `held` supersedes `version`. At least one of them must be a VERSION_CONVERGENT. */
 bool convergent_supersedes(const struct version *held, const struct version *version);
 

@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "quorum/record/convergent.h"
 #include "quorum/record/replicas.h"
+#include "quorum/record/sibling.h"
 
 /* -- What can have replaced a version. */
 
@@ -53,7 +54,13 @@ static enum explanation explains(const struct version *held, const struct versio
         return explains_counter(held, version);
     } else if (held->kind == VERSION_COUNTER || held->kind == VERSION_COUNTER_TTL) {
         certain = held->kind == version->kind && outranks;
-    } else if (is_causal && version->kind == VERSION_VALUE) {
+    } else if (version_removes(held, version) || held->kind == VERSION_TTL_MARK) {
+        certain = version_removes(held, version);
+    } else if (version->kind == VERSION_TTL_MARK) { /* It goes with its value. */
+        return held->timestamp > version->timestamp || (outranks && version_deletes(held))
+                   ? EXPLAINS_POSSIBLY
+                   : EXPLAINS_NOTHING;
+    } else if ((is_causal || version_has_floor(held)) && version->kind == VERSION_VALUE) {
         /* A write outranks the siblings that it replaces. */
         return outranks ? EXPLAINS_POSSIBLY : EXPLAINS_NOTHING;
     } else {
@@ -201,7 +208,7 @@ static bool holder_is_outdated(const struct merge_own *own, const struct denial_
     for (uint32_t i = 0; i < denier->held.versions_count; i++) {
         const struct version *later = &denier->held.versions[i];
         if (later->timestamp > version->timestamp && is_effective(own, later) &&
-            may_have_lost(holder, later, NULL)) {
+            !version_has_floor(later) && may_have_lost(holder, later, NULL)) {
             return (version->flags & VERSION_CAUSAL) == 0 && !MUTANT(outdated_holder_believed);
         }
     }

@@ -2,6 +2,7 @@
 #include "quorum/record/key_state.h"
 
 #include "base/hash.h"
+#include "quorum/record/sibling.h"
 
 static uint64_t digest_of(const struct object *object)
 {
@@ -23,7 +24,8 @@ struct key_state key_state_of(const struct object *object)
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind > VERSION_VALUE || version_is_sibling(version)) {
+        if (version->kind > VERSION_VALUE || version_is_sibling(version) ||
+            (version_has_floor(version) && object->versions_count > 1)) {
             return (struct key_state){.kind = KEY_STATE_MERGED, .digest = digest_of(object)};
         }
         if (top == NULL || version_compare_rank(version, top) > 0) {

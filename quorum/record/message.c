@@ -59,9 +59,20 @@ static bool payload_is_valid(const struct version *version)
            (version->kind != VERSION_CONVERGENT || convergent_is_valid(version));
 }
 
-/* As on disk, the origin and the revision depend on their flag. */
+static bool is_base(struct rank base)
+{
+    return base.timestamp != 0 ? base.origin.counter != 0
+                               : base.origin.counter == 0 && base.revision == 0;
+}
+
+/* As on disk, the origin, the revision and the base depend on their flags. */
 static bool accept_version(struct version *version)
 {
+    if ((version->flags & VERSION_HAS_BASE) == 0) {
+        version->base = (struct rank){0};
+    } else if (!is_base(version->base)) {
+        return false;
+    }
     if ((version->flags & VERSION_HAS_ORIGIN) == 0) {
         version->origin = (struct dot){0};
         version->revision = 0;
@@ -76,8 +87,9 @@ static bool accept_version(struct version *version)
 static bool accept_op(struct op *op)
 {
     op->waited_ms = op->waited_ms >= op->timeout_ms ? op->timeout_ms : 0;
-    return op->step == OP_STEP_ALL ||
-           (op_takes_steps(op) && (op->step == OP_STEP_QUERY || rank_is_forwarded(op->rank)));
+    return is_base(op->floor) &&
+           (op->step == OP_STEP_ALL ||
+            (op_takes_steps(op) && (op->step == OP_STEP_QUERY || rank_is_forwarded(op->rank))));
 }
 
 static bool have_payloads(const struct version *versions, uint32_t count)

@@ -36,6 +36,12 @@ FIELDS_OF(dot, counter_leaves_room(it->counter),
     FIELD_NUMBER(1, uint64_t, actor)
     FIELD_NUMBER(2, uint64_t, counter, .min = 1, .max = DOT_COUNTER_MAX))
 
+/* The position of a version in the order of its key. */
+FIELDS_OF(rank, true,
+    FIELD_NUMBER(1, uint64_t, timestamp, .is_timestamp = true)
+    FIELD_STRUCT(2, dot, origin)
+    FIELD_NUMBER(3, uint64_t, revision))
+
 /* One version of a key. */
 FIELDS_OF(version, accept_version(it),
     FIELD_STRUCT(1, dot, dot, .min = 1)
@@ -44,13 +50,14 @@ FIELDS_OF(version, accept_version(it),
     FIELD_NUMBER(4, uint8_t, kind)                                /* An enum version_kind. */
     FIELD_NUMBER(5, uint8_t, type, .max = VALUE_TYPES_COUNT - 1)  /* An enum value_type. */
     /* 1 causal, 2 has an origin, 8 compacted counter, 16 a transaction set the rank, 32 stored
-     * separately, 128 tombstone that a range tombstone implies. */
+     * separately, 64 has a base, 128 tombstone that a range tombstone implies. */
     FIELD_NUMBER(6, uint8_t, flags)
     FIELD_NUMBER(7, bool, payload_absent)
     FIELD_NUMBER(8, uint64_t, payload_size)                       /* Even if it is absent. */
     FIELD_BYTES(9, payload)
     FIELD_STRUCT(10, dot, origin)       /* A TTL update: the write that set the value. */
-    FIELD_NUMBER(11, uint64_t, revision) /* A TTL update: the number of updates since then. */)
+    FIELD_NUMBER(11, uint64_t, revision) /* A TTL update: the number of updates since then. */
+    FIELD_STRUCT(12, rank, base)         /* The floor, or the first rank. From feature level 4. */)
 
 /* One entry of a causal context. */
 FIELDS_OF(seen_dot, true,
@@ -129,12 +136,6 @@ STRUCT(message_store_epoch, true,
     FIELD_NUMBER(2, uint32_t, epoch)
     FIELD_NUMBER(3, uint64_t, admitted) /* The configuration that added the member. */)
 
-/* The position of a version in the order of its key. */
-FIELDS_OF(rank, true,
-    FIELD_NUMBER(1, uint64_t, timestamp, .is_timestamp = true)
-    FIELD_STRUCT(2, dot, origin)
-    FIELD_NUMBER(3, uint64_t, revision))
-
 /* The committed contents of a key, for client-side caching. */
 FIELDS_OF(key_state, true,
     /* 0 unknown, 1 absent, 2 one value, 3 counters or causal versions. */
@@ -196,6 +197,7 @@ FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(23, bool, wants_access)
     FIELD_NUMBER(24, uint32_t, omitted_size_min) /* A read omits a separate value of this size. */
     FIELD_NUMBER(25, bool, needs_majority) /* A majority of each replica set replaces r and w. */
+    FIELD_STRUCT(29, rank, floor) /* Of the context. From feature level 4. */
     FIELD_NUMBER(30, bool, regional) /* Only the replicas in the sender's region count. */)
 
 /* What a request has waited for, in microseconds. */
@@ -214,7 +216,7 @@ FIELDS_OF(replica_view, true,
     FIELD_LIST(5, version, versions))
 
 /* The result of an operation. */
-FIELDS_OF(op_result, true,
+FIELDS_OF(op_result, is_base(it->floor),
     FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_NUMBER(2, bool, found)
     FIELD_BYTES(3, value)
@@ -243,6 +245,7 @@ FIELDS_OF(op_result, true,
     FIELD_NUMBER(27, int64_t, access.used_ms) /* The last use of the key, in Unix ms. */
     FIELD_NUMBER(28, uint8_t, access.frequency)
     FIELD_NUMBER(29, uint32_t, omitted_size, .max = OBJECT_SIZE_MAX) /* Of an omitted value. */
+    FIELD_STRUCT(35, rank, floor) /* Of the context. From feature level 4. */
     FIELD_NUMBER(30, bool, has_siblings) /* Release 2.3 does not set it. */)
 
 /* The identity of the value that a transaction has read. */
@@ -254,7 +257,7 @@ FIELDS_OF(txn_stamp, true,
     FIELD_NUMBER(5, uint64_t, others))
 
 /* The state of a key as a transaction sees it. */
-FIELDS_OF(txn_record, true,
+FIELDS_OF(txn_record, is_base(it->first_rank),
     FIELD_NUMBER(1, bool, live)
     FIELD_NUMBER(2, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */
     FIELD_NUMBER(4, bool, has_siblings)
@@ -265,10 +268,12 @@ FIELDS_OF(txn_record, true,
     FIELD_NUMBER(9, int64_t, collected_ms)
     FIELD_STRUCT(10, rank, rank) /* A new version must rank above it. */
     FIELD_BYTES(11, siblings, .is_valid = is_dot_list) /* Each is actor u64 and counter u64. */
-    /* An absent key: the dot of the version with that rank. */
+    /* The dot of a causal value, or for an absent key that of the version with that rank. */
     FIELD_NUMBER(12, uint64_t, dot.actor)
     FIELD_NUMBER(13, uint64_t, dot.counter)
-    FIELD_NUMBER(14, uint32_t, omitted_size, .max = OBJECT_SIZE_MAX) /* Of a separate value. */)
+    FIELD_NUMBER(14, uint32_t, omitted_size, .max = OBJECT_SIZE_MAX) /* Of a separate value. */
+    FIELD_NUMBER(20, bool, is_causal)
+    FIELD_STRUCT(21, rank, first_rank) /* Before a change of the TTL, if there was one. */)
 
 /* One forwarded transaction. */
 STRUCT(message_program, true,

@@ -5,6 +5,7 @@
 #include "base/mutant.h"
 #include "quorum/record/convergent.h"
 #include "quorum/record/page.h"
+#include "quorum/record/sibling.h"
 #include "quorum/record/timestamp.h"
 
 #include <string.h>
@@ -87,6 +88,9 @@ bool version_is_known(const struct version *version)
     if ((version->flags & ~VERSION_FLAGS) != 0) {
         return false;
     }
+    if ((version->flags & VERSION_HAS_BASE) != 0 && version->kind > VERSION_VALUE) {
+        return false;
+    }
     if ((version->flags & VERSION_SEPARATE) != 0) {
         return version->kind <= VERSION_VALUE && !version_is_head(version) &&
                (version->flags & VERSION_CAUSAL) == 0;
@@ -96,7 +100,7 @@ bool version_is_known(const struct version *version)
                (version->flags & VERSION_CAUSAL) == 0;
     }
     return version->kind <= VERSION_COUNTER_TTL || version->kind == VERSION_CONVERGENT ||
-           version->kind == VERSION_RANGE_TOMBSTONE;
+           version->kind == VERSION_RANGE_TOMBSTONE || version->kind == VERSION_TTL_MARK;
 }
 
 bool version_is_gone(const struct version *version, int64_t wall_ms)
@@ -212,7 +216,7 @@ uint64_t object_logical_size(struct bytes key, const struct object *object)
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (!version_deletes(version)) {
+        if (!version_deletes(version) && version->kind != VERSION_TTL_MARK) {
             size += value_logical_size(size == 0 ? key : (struct bytes){0}, version->type,
                                        version->payload);
             size += version->payload_absent ? version->payload_size : 0;
@@ -366,9 +370,15 @@ static bool version_is_superseded(const struct object *object, const struct vers
     if (version->kind == VERSION_COUNTER_TTL) {
         return counter_ttl_is_superseded(object, version, top);
     }
-    bool droppable = !(version->flags & VERSION_CAUSAL) || version->kind == VERSION_TOMBSTONE ||
-                     MUTANT(sibling_merge);
-    return droppable && version_compare_rank(version, top) < 0;
+    if (((version->flags | top->flags) & VERSION_CAUSAL) == 0) {
+        return version_compare_rank(version, top) < 0;
+    }
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (version_removes(&object->versions[i], version)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void object_rank(struct object *object, struct arena *arena)
@@ -393,6 +403,9 @@ void object_rank(struct object *object, struct arena *arena)
     }
     ASSERT(kept > 0);
     object->versions_count = kept;
+    if (kept > 1) {
+        siblings_rank(object);
+    }
 }
 
 bool object_fill_payload(const struct object *object, const struct dotset *vector,
@@ -494,6 +507,16 @@ unsigned object_expire(struct object *object, int64_t before_ms, struct arena *a
     return expired;
 }
 
+void base_encode(struct rank base, struct buf *out)
+{
+    buf_put_varint(out, base.timestamp);
+    if (base.timestamp != 0) {
+        buf_put_be64(out, base.origin.actor);
+        buf_put_varint(out, base.origin.counter);
+        buf_put_varint(out, base.revision);
+    }
+}
+
 /* Append all of a version but the bytes of its payload. */
 static inline void encode_start(const struct version *version, struct buf *out)
 {
@@ -508,6 +531,9 @@ static inline void encode_start(const struct version *version, struct buf *out)
         buf_put_be64(out, version->origin.actor);
         buf_put_varint(out, version->origin.counter);
         buf_put_varint(out, version->revision);
+    }
+    if (version->flags & VERSION_HAS_BASE) {
+        base_encode(version->base, out);
     }
     buf_put_varint(out, version_payload_size(version));
 }
@@ -585,6 +611,18 @@ static struct dot dot_decode(struct reader *in)
     return dot;
 }
 
+struct rank base_decode(struct reader *in)
+{
+    struct rank base = {.timestamp = reader_varint(in)};
+
+    if (base.timestamp != 0) {
+        base.origin = dot_decode(in);
+        base.revision = reader_varint(in);
+        in->failed = in->failed || base.timestamp > TIMESTAMP_MAX;
+    }
+    return base;
+}
+
 /* Read a version. If `*hash` is not 0, a separate version has no payload, and takes that hash. */
 static inline void decode_version(struct reader *in, uint64_t *hash, struct version *version)
 {
@@ -601,6 +639,9 @@ static inline void decode_version(struct reader *in, uint64_t *hash, struct vers
     if (version->flags & VERSION_HAS_ORIGIN) {
         version->origin = dot_decode(in);
         version->revision = reader_varint(in);
+    }
+    if (version->flags & VERSION_HAS_BASE) {
+        version->base = base_decode(in);
     }
     version->payload_size = reader_varint(in);
     if (*hash != 0 && version_is_separate(version)) {

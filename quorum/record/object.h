@@ -2,20 +2,22 @@
  *
  * model/partition_model.py is the specification (insert, drop, rank, tidy). A dot identifies a
  * version, and its rank orders it. A plain value or a tombstone is dropped when another version
- * outranks it (last write wins). A causal value is dropped only when a write replaces it, so
- * concurrent causal values become siblings. counter.h and convergent.h have the rules for
- * counters and for convergent collections.
+ * that is plain outranks it (last write wins). sibling.h, counter.h and convergent.h have the rules
+ * for causal writes, for counters and for convergent collections.
  *
  * EXPIRE, PERSIST and GETEX write a TTL update: a version with a new dot and expiry time, and with
  * the value and timestamp of the original write, its origin. The rank is (timestamp, origin, number
  * of TTL updates, dot). A TTL update therefore ranks just above the version that it replaces, and
- * below every later or concurrent SET. The expiry time of a version never changes. The versions of
- * transactions and of forwarded writes have an explicit origin too (rank.h).
+ * below every later or concurrent SET. Only a mark (sibling.h) changes the expiry time of a
+ * version. The versions of transactions and of forwarded writes have an explicit origin too
+ * (rank.h).
  *
  *     record   format u8 = 1 | checksum u64 | count varint | versions | count varint | dots
  *              | extension
  *     version  dot | timestamp u64 | expiry i64 | type and kind u8 | flags u8
- *              | if it has one: origin dot, revision varint | payload length varint | payload
+ *              | if it has one: origin dot, revision varint | if it has one: base
+ *              | payload length varint | payload
+ *     base     timestamp varint | unless that is 0: origin dot, revision varint
  *     dot      actor u64 | counter varint
  *
  * The checksum is XXH3-64 over the encoded key and the rest of the record. The extension is for the
@@ -44,6 +46,7 @@ enum version_kind {
     /* Release 1.0 used 4 and 5 for the state of open transactions. */
     VERSION_CONVERGENT = 6,      /* A whole set, sorted set or hash: convergent.h. */
     VERSION_RANGE_TOMBSTONE = 8, /* FLUSHDB or FLUSHALL: vnode/range_tombstone.h. */
+    VERSION_TTL_MARK = 9,        /* A new TTL for a causal value: sibling.h. Feature level 4. */
 };
 
 /* The flags of a version. */
@@ -53,9 +56,10 @@ enum {
     VERSION_COMPACTED = 8,        /* The sum includes those of the node's earlier actors. */
     VERSION_TRANSACTIONAL = 0x10, /* A transaction set the rank, so the origin has another value. */
     VERSION_SEPARATE = 0x20,      /* A plain string whose payload is stored separately. */
+    VERSION_HAS_BASE = 0x40,      /* `base` is valid. Feature level 4. */
     VERSION_IMPLIED = 0x80,       /* A tombstone derived from a range tombstone. */
     VERSION_FLAGS = VERSION_CAUSAL | VERSION_HAS_ORIGIN | VERSION_COMPACTED |
-                    VERSION_TRANSACTIONAL | VERSION_SEPARATE | VERSION_IMPLIED,
+                    VERSION_TRANSACTIONAL | VERSION_SEPARATE | VERSION_HAS_BASE | VERSION_IMPLIED,
 };
 
 enum { OBJECT_FORMAT_METADATA = 2 };
@@ -69,6 +73,13 @@ enum {
     /* Every replica applies those limits to its own copy. Frames and disk
      * reads must hold the merge of all copies. */
     OBJECT_SIZE_MAX = 64 * VALUE_RECORD_MAX,
+};
+
+/* The position of a version in the order of its key: rank.h. */
+struct rank {
+    uint64_t timestamp;
+    struct dot origin;
+    uint64_t revision;
 };
 
 struct version {
@@ -86,6 +97,9 @@ struct version {
     struct bytes payload;
     /* Not 0 if this node has stored the payload separately. It is not on the wire. */
     uint64_t payload_hash;
+    /* For a causal version, its floor. For a plain value of which a transaction has changed only
+     * the TTL, the rank that it had at first. See sibling.h. */
+    struct rank base;
 };
 
 struct object {
@@ -104,7 +118,7 @@ int version_compare_rank(const struct version *a, const struct version *b);
 struct dot version_origin(const struct version *version);
 /* Return true for a tombstone or a range tombstone. */
 bool version_deletes(const struct version *version);
-/* Return true for a causal value, which stays until a write names it as replaced. */
+/* Return true for a causal value. */
 bool version_is_sibling(const struct version *version);
 /* Return true if the version is the head of a collection. */
 bool version_is_head(const struct version *version);
@@ -200,7 +214,8 @@ bool object_insert(struct object *object, const struct dotset *vector,
 /* Remove the version with this dot, if any, and record the dot as residual. The dot of an implied
  * tombstone is not recorded. */
 void object_drop(struct object *object, struct dot dot, struct arena *arena);
-/* Drop the versions that other versions supersede, and trim the convergent collections. */
+/* Drop the versions that other versions supersede, trim the convergent collections, and apply
+ * siblings_rank. */
 void object_rank(struct object *object, struct arena *arena);
 /* Remove the version with this dot, if any, without recording a residual dot. */
 void object_remove(struct object *object, struct dot dot);
@@ -210,6 +225,9 @@ void object_prune_residual(struct object *object, const struct dotset *vector);
  * Return their number. Counters are not affected. */
 unsigned object_expire(struct object *object, int64_t before_ms, struct arena *arena);
 
+/* Append or read a base in the format above. Malformed input sets `in->failed`. */
+void base_encode(struct rank base, struct buf *out);
+struct rank base_decode(struct reader *in);
 /* Append a version in the format above. Its payload must be present. */
 void version_encode(const struct version *version, struct buf *out);
 /* Read a version whose payload points into the input. Malformed input sets `in->failed`. */

@@ -81,6 +81,7 @@ struct op {
     struct bytes value;
     const struct seen_dot *context;
     uint32_t context_count;
+    struct rank floor; /* A causal write: that of the context (sibling.h). */
     /* A read: strings of at least this size need not be loaded or returned; 0: none. */
     uint32_t omitted_size_min;
     /* A read: if a repair has no room for its large values, end with OUTCOME_BUSY and their size in
@@ -163,8 +164,9 @@ struct op_result {
     const struct version *siblings; /* CAUSAL_GET: live versions, newest first. */
     uint32_t siblings_count;
     uint32_t omitted_size;          /* GET: if not 0, `value` was omitted, and has this size. */
-    const struct seen_dot *context; /* CAUSAL_GET: every version held, tombstones included. */
+    const struct seen_dot *context; /* CAUSAL_GET: every version held but the marks. */
     uint32_t context_count;
+    struct rank floor; /* CAUSAL_GET: that of the context. CAUSAL_SET: that of the new version. */
     const struct replica_view *replicas; /* EXPLAIN: one entry per replica. */
     uint32_t replicas_count;
     struct key_state state;   /* With `wants_state`: what the read has found. */

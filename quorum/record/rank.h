@@ -15,12 +15,6 @@ enum { RANK_SIZE = 32 };
  * part of the peer protocol: serializability needs all members to use the same one. */
 enum { RANK_HORIZON_MS = 2000 };
 
-struct rank {
-    uint64_t timestamp;
-    struct dot origin;
-    uint64_t revision;
-};
-
 /* The rank below that of every write. */
 #define RANK_BOTTOM ((struct rank){1, {0, 1}, 0})
 /* The rank above that of every write. */

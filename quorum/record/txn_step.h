@@ -52,6 +52,7 @@ struct txn_record {
     bool live;
     uint8_t type;      /* enum value_type. */
     bool has_siblings; /* Causal writes have left several values; `value` is the newest. */
+    bool is_causal;    /* A causal write has set `value`. */
     /* An absent key: an unreachable replica may hold a value, which a delete must outrank. */
     bool needs_tombstone;
     /* If not 0, the value is stored separately and has this size, and `value` is empty. */
@@ -63,10 +64,11 @@ struct txn_record {
     /* An absent key: the latest Unix ms at which its tombstone was collected
      * (txn/commit/absence.h). */
     int64_t collected_ms;
-    struct rank rank;      /* A new version must rank above this one: rank_to_exceed. */
-    struct dot dot;        /* An absent key: that of the version with this rank. */
-    struct bytes siblings; /* The dots of the causal values, which a new version must name. */
-    uint64_t latest_hlc;   /* The hybrid clock before the key was read through a quorum, or 0. */
+    struct rank rank; /* A new version must rank above this one: rank_to_exceed. */
+    struct dot dot;   /* Of a causal value, or for an absent key of the version with this rank. */
+    struct rank first_rank; /* That of a plain value before any change of its TTL, or zero. */
+    struct bytes siblings;  /* The dots of the causal values, which a new version must name. */
+    uint64_t latest_hlc;    /* The hybrid clock before the key was read through a quorum, or 0. */
 };
 
 /* Some bytes of a value. */
@@ -79,6 +81,8 @@ struct txn_write {
     bool live; /* False deletes the key. */
     uint8_t type;
     bool keeps_value; /* Only the expiry time of the separate value that was read changes. */
+    bool
+        only_expiry; /* The string is the one that was read. If that is causal, `value` is empty. */
     struct bytes value;
     int64_t expiry_ms;
 };

@@ -158,19 +158,16 @@ const struct version *range_tombstone_find_stranded(const struct vnodes *vnodes,
                                                     const struct object *object)
 {
     const struct vnode *vnode = &vnodes->partitions[partition_of_key(vnodes->env, key)];
-    const struct version *top = object_top(object);
 
-    if (top == NULL || (top->flags & VERSION_IMPLIED) == 0 ||
-        dotset_has(&vnode->vector, top->dot) ||
-        top->timestamp >= settling_collectable(vnodes->env->hlc)) {
-        return NULL;
-    }
-    for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
-        if (dot_equal(vnode->range_tombstones[i].dot, top->dot)) {
-            return NULL;
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if ((version->flags & VERSION_IMPLIED) != 0 && !dotset_has(&vnode->vector, version->dot) &&
+            version->timestamp < settling_collectable(vnodes->env->hlc) &&
+            range_tombstone_find(vnode, version->dot) == NULL) {
+            return version;
         }
     }
-    return top;
+    return NULL;
 }
 
 /* -- The range tombstones of a vnode. */

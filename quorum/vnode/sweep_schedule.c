@@ -11,6 +11,7 @@
 #include "quorum/record/counter.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
+#include "quorum/record/sibling.h"
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
@@ -76,6 +77,11 @@ int64_t object_expired_ms(const struct env *env, const struct object *object)
         }
     }
     return slowest_ms(env, wall_ms == INT64_MAX ? wall_clock_ms(env) : wall_ms);
+}
+
+bool object_awaits_all_replicas(const struct env *env, const struct object *object, int64_t wall_ms)
+{
+    return object_has_dead_sibling(object, wall_ms) && env_uses_floors(env, object);
 }
 
 int64_t object_fields_expired_ms(const struct env *env, const struct object *object)
@@ -408,11 +414,20 @@ bool sweep_schedule_backlog_is_due(struct sweep_schedule *schedule, uint16_t ind
 /* -- Changes. */
 
 /* Return true if the record has a convergent collection that may have no elements. Concurrent
- * versions can remove each other's entries, which only the join of the sweep's visit shows. */
+ * versions can remove each other's entries, which only the join of the sweep's visit shows. A mark
+ * whose value has been replaced needs a visit too. */
 static bool may_be_emptied(const struct object *object)
 {
-    return object_has_convergent(object) &&
-           (object->versions_count > 1 || convergent_is_empty(object->versions));
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_CONVERGENT) {
+            return object->versions_count > 1 || convergent_is_empty(version);
+        }
+        if (version->kind == VERSION_TTL_MARK && sibling_is_dead(object, version, 0)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool sweep_schedule_concerns(const struct object *object)

@@ -101,6 +101,10 @@ int64_t sweep_schedule_expired_ms(const struct sweep_schedule *schedule);
 /* Return the same for the versions of one object. The time is later if all their TTLs began after
  * a jump of the clocks that is not yet confirmed (env/hlc.h). */
 int64_t object_expired_ms(const struct env *env, const struct object *object);
+/* Return true if the key has causal values that have expired by `wall_ms`, or marks without a
+ * value, and only a request that has asked all replicas may delete them (record/sibling.h). */
+bool object_awaits_all_replicas(const struct env *env, const struct object *object,
+                                int64_t wall_ms);
 /* Return the same for the fields of the object's hash. */
 int64_t object_fields_expired_ms(const struct env *env, const struct object *object);
 /* Return a time in Unix ms before which no stored value expires, or DUE_NEVER. */

@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "quorum/record/replicas.h"
+#include "quorum/record/sibling.h"
 
 #include <string.h>
 
@@ -264,6 +265,7 @@ void vnode_prune_residual(const struct vnode *vnode, struct object *object)
 {
     uint32_t kept = 0;
 
+    object_prune_marks(object, &vnode->vector);
     for (uint32_t i = 0; i < object->residual_count; i++) {
         struct dot dot = object->residual[i];
         if (!dotset_has(&vnode->vector, dot) ||

@@ -127,7 +127,8 @@ void vnode_join_key(const struct vnode *vnode, struct object *object, const stru
 /* Add all dots of `theirs` to the dot set, and schedule a checkpoint and tombstone GC. */
 void vnode_join_vector(struct vnode *vnode, const struct dotset *theirs);
 
-/* Remove the residual dots of `object` that are applied and not pinned. */
+/* Remove the residual dots of `object` that are applied and not pinned, and the marks of values
+ * that were replaced. */
 void vnode_prune_residual(const struct vnode *vnode, struct object *object);
 /* Pin the dots that are residual in any record, because a transfer begins with the current dot set.
  *

@@ -151,7 +151,7 @@ static uint32_t key_tag(struct bytes key)
 
 /* The dots must fit. */
 static void put_token(const struct causal_token_binding *binding, const struct seen_dot *dots,
-                      uint32_t count, struct arena *arena, struct buf *out)
+                      uint32_t count, struct rank floor, struct arena *arena, struct buf *out)
 {
     struct seen_dot *in_order = sorted_by_dot(dots, count, arena);
     count = remove_repeats(in_order, count);
@@ -168,6 +168,9 @@ static void put_token(const struct causal_token_binding *binding, const struct s
     buf_put_be32(&raw, key_tag(binding->key));
     buf_put_be64(&raw, newest);
     put_dots(&raw, in_order, count, newest);
+    if (floor.timestamp != 0) {
+        base_encode(floor, &raw);
+    }
     make_mac(binding, buf_bytes(&raw), arena, mac);
     buf_put(&raw, mac, sizeof(mac));
     buf_put_be32(&raw, (uint32_t)hash_xxh3(buf_bytes(&raw)));
@@ -179,11 +182,12 @@ void causal_token_encode(const struct causal_token_binding *binding, const struc
                          uint32_t count, struct arena *arena, struct buf *out)
 {
     dots = newest_first(dots, count, arena);
-    put_token(binding, dots, count_that_fit(dots, count, DOTS_SIZE_MAX), arena, out);
+    put_token(binding, dots, count_that_fit(dots, count, DOTS_SIZE_MAX), (struct rank){0}, arena,
+              out);
 }
 
 uint32_t causal_token_encode_context(const struct causal_token_binding *binding,
-                                     const struct seen_dot *dots, uint32_t count,
+                                     const struct seen_dot *dots, uint32_t count, struct rank floor,
                                      struct arena *arena, struct buf *out)
 {
     struct seen_dot *copy = arena_copy(arena, dots, sizeof(*dots) * count);
@@ -196,7 +200,7 @@ uint32_t causal_token_encode_context(const struct causal_token_binding *binding,
         copy[i].timestamp = newest;
     }
     count = count_that_fit(copy, count, DOTS_SIZE_MAX - FLOOR_SIZE_MAX);
-    put_token(binding, copy, count, arena, out);
+    put_token(binding, copy, count, floor, arena, out);
     return count;
 }
 
@@ -235,8 +239,7 @@ static bool get_group(struct reader *in, uint64_t newest, struct seen_dot *dots,
     return true;
 }
 
-static bool get_dots(struct bytes body, struct arena *arena, struct seen_dot **dots,
-                     uint32_t *count)
+static bool get_context(struct bytes body, struct arena *arena, struct causal_context *out)
 {
     struct reader in = reader_of(body);
     uint32_t count_max = (uint32_t)(body.size / 2); /* A dot takes at least two bytes. */
@@ -254,17 +257,17 @@ static bool get_dots(struct bytes body, struct arena *arena, struct seen_dot **d
             return false;
         }
     }
-    if (!reader_done(&in)) {
+    struct rank floor = reader_left(&in) > 0 ? base_decode(&in) : (struct rank){0};
+    if (!reader_done(&in) || floor.timestamp > newest) {
         return false;
     }
-    *dots = found;
-    *count = found_count;
+    *out = (struct causal_context){found, found_count, floor};
     return true;
 }
 
-enum causal_token_result causal_token_decode(const struct causal_token_binding *binding,
-                                             struct bytes token, struct arena *arena,
-                                             struct seen_dot **dots, uint32_t *count)
+enum causal_token_result causal_token_decode_context(const struct causal_token_binding *binding,
+                                                     struct bytes token, struct arena *arena,
+                                                     struct causal_context *out)
 {
     struct bytes raw;
     uint8_t mac[MAC_SIZE];
@@ -293,7 +296,21 @@ enum causal_token_result causal_token_decode(const struct causal_token_binding *
     if (be64_at(body.data + HEADER_SIZE - 8) > binding->timestamp_max) {
         return CAUSAL_TOKEN_IN_FUTURE;
     }
-    return get_dots(body, arena, dots, count) ? CAUSAL_TOKEN_OK : CAUSAL_TOKEN_MALFORMED;
+    return get_context(body, arena, out) ? CAUSAL_TOKEN_OK : CAUSAL_TOKEN_MALFORMED;
+}
+
+enum causal_token_result causal_token_decode(const struct causal_token_binding *binding,
+                                             struct bytes token, struct arena *arena,
+                                             struct seen_dot **dots, uint32_t *count)
+{
+    struct causal_context context;
+    enum causal_token_result result = causal_token_decode_context(binding, token, arena, &context);
+
+    if (result == CAUSAL_TOKEN_OK) {
+        *dots = context.dots;
+        *count = context.count;
+    }
+    return result;
 }
 
 const char *causal_token_error_text(enum causal_token_result result)

@@ -9,6 +9,7 @@
  *     actor count varint
  *     per actor: actor u64 | dot count varint
  *     per dot:   counter - previous counter varint | newest timestamp - timestamp varint
+ *     the floor (quorum/record/sibling.h), unless it is zero, like the base of a stored version
  *     SipHash-128 of the above, the cluster id and the key | low u32 of XXH3 of the above
  *
  * The SipHash, whose key all members share, authenticates the token. The tags and the checksum
@@ -28,6 +29,13 @@ struct causal_token_binding {
     const uint8_t *context_key; /* The 16-byte SipHash key. */
     struct bytes key;           /* The key in its storage encoding. */
     uint64_t timestamp_max;     /* Decoding refuses a token with a higher timestamp. */
+};
+
+/* What a token says. */
+struct causal_context {
+    struct seen_dot *dots; /* Sorted. */
+    uint32_t count;
+    struct rank floor;
 };
 
 enum causal_token_result {
@@ -51,12 +59,16 @@ void causal_token_encode(const struct causal_token_binding *binding, const struc
 /* Append a context like causal_token_encode, in which every dot has the newest timestamp. It covers
  * as many leading dots as fit. Return their number. */
 uint32_t causal_token_encode_context(const struct causal_token_binding *binding,
-                                     const struct seen_dot *dots, uint32_t count,
+                                     const struct seen_dot *dots, uint32_t count, struct rank floor,
                                      struct arena *arena, struct buf *out);
 /* Verify and decode a token. The dots are sorted and allocated in `arena`. On failure, `*dots`
  * and `*count` are unchanged. */
 MUST_CHECK enum causal_token_result causal_token_decode(const struct causal_token_binding *binding,
                                                         struct bytes token, struct arena *arena,
                                                         struct seen_dot **dots, uint32_t *count);
+/* Like causal_token_decode, for a context, which may have a floor. */
+MUST_CHECK enum causal_token_result
+causal_token_decode_context(const struct causal_token_binding *binding, struct bytes token,
+                            struct arena *arena, struct causal_context *out);
 /* Return the static error message for a result, without an error prefix. */
 const char *causal_token_error_text(enum causal_token_result result);

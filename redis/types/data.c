@@ -9,6 +9,7 @@
 #include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
 #include "redis/types/key_uses.h"
+#include "ring/membership/feature_level.h"
 
 #include <setjmp.h>
 
@@ -690,11 +691,17 @@ void data_put(struct data_call *call, const struct data_key *key)
 
 void data_put_expiry(struct data_call *call, const struct data_key *key)
 {
-    if (!txn_view_keep_value(data_view(call->context), encoded_key(call, key->database, key->name),
-                             key->value.expiry_ms)) {
+    struct txn_view *view = data_view(call->context);
+    struct bytes encoded = encoded_key(call, key->database, key->name);
+
+    if (!txn_view_keep_value(view, encoded, key->value.expiry_ms)) {
         struct data_key whole = *key;
         load_value(call, &whole, 0); /* A large view omits other values than separate strings. */
         data_put(call, &whole);
+    }
+    if (key->value.is_as_read && key->value.type == VALUE_STRING &&
+        data_feature_level(call) >= FEATURE_LEVEL_3_0 && !MUTANT(txn_ttl_rewrites_value)) {
+        txn_view_note_only_expiry(view, encoded);
     }
 }
 

@@ -155,6 +155,19 @@
     /* Causal writes and siblings. */                                                              \
     X(one_sibling_copied, 4, "RENAME, COPY, MOVE and DUMP refuse a key with several siblings")     \
     X(read_siblings_deleted, 4, "a transaction that has read one sibling cannot delete all")       \
+    X(causal_write_removes_plain, 4, "a causal write keeps a plain value that it has not seen")    \
+    X(plain_write_spares_siblings, 5,                                                              \
+      "a plain write removes older causal values that it has not seen")                            \
+    X(floor_not_inherited, 5,                                                                      \
+      "a causal write inherits the floors of the versions that it has seen")                       \
+    X(causal_write_trusts_clock, 4, "a causal write learns the clocks of a majority first")        \
+    X(ttl_update_copies_sibling, 4, "a TTL update of a causal value writes a mark")                \
+    X(txn_ttl_rewrites_value, 4, "a transaction that changes only a TTL leaves contexts valid")    \
+    X(txn_ttl_forgets_first_rank, 4, "a plain value keeps its first rank when its TTL changes")    \
+    X(ttl_update_escapes_floor, 4, "a floor ends the TTL updates of the value that it covers")     \
+    X(sibling_expires_alone, 4, "only a request to all replicas deletes an expired causal value")  \
+    X(mark_outlives_value, 6, "a replica drops the marks of a value that was replaced")            \
+    X(expiry_removes_siblings, 4, "the expiry of a causal value leaves the older siblings")        \
     X(sibling_merge, 4, "causal siblings are kept whatever their timestamps")                      \
     X(context_not_bound, 4, "a context is valid only for the key that it was read from")           \
     X(context_unchecked, 4, "a context must have a valid MAC")                                     \

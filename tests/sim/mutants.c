@@ -55,6 +55,18 @@ static const struct {
 /* The fault profile of each mutant that random runs expose too rarely. */
 static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_no_horizon] = PROFILE_SETTLING,
+    [MUTANT_causal_write_removes_plain] = PROFILE_MIXED,
+    [MUTANT_plain_write_spares_siblings] = PROFILE_MIXED,
+    [MUTANT_floor_not_inherited] = PROFILE_MIXED,
+    [MUTANT_causal_write_trusts_clock] = PROFILE_MIXED,
+    [MUTANT_ttl_update_copies_sibling] = PROFILE_MIXED,
+    [MUTANT_txn_ttl_rewrites_value] = PROFILE_MIXED,
+    [MUTANT_txn_ttl_forgets_first_rank] = PROFILE_MIXED,
+    [MUTANT_ttl_update_escapes_floor] = PROFILE_MIXED,
+    [MUTANT_sibling_expires_alone] = PROFILE_MIXED,
+    [MUTANT_expiry_removes_siblings] = PROFILE_MIXED,
+    [MUTANT_mark_outlives_value] = PROFILE_MIXED,
+    [MUTANT_one_sibling_copied] = PROFILE_MIXED,
     [MUTANT_write_ignores_cutoff] = PROFILE_ABANDONED,
     [MUTANT_job_ignores_cutoff] = PROFILE_ABANDONED,
     [MUTANT_stop_spins] = PROFILE_BYSTANDERS,
@@ -233,6 +245,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_old_ack_counts] = true,
+    [MUTANT_read_siblings_deleted] = true,
     [MUTANT_full_queue_takes_writes] = true,
     [MUTANT_tracking_stays_idle] = true,
     [MUTANT_lost_message_untold] = true,

@@ -27,7 +27,7 @@ static const char USAGE[] =
     "  --aim NAME        use one fault profile (see tests/sim/faults/profile.h): resend,\n"
     "                    holes, ties, crash, blackout, restart, deletes, unreadable, expiry,\n"
     "                    sloppy, strict, logs, clocks, forget, old, members, moves, count, rot,\n"
-    "                    heal, vanish, clone, pipeline, siblings, retire, msets,\n"
+    "                    heal, vanish, clone, pipeline, siblings, mixed, retire, msets,\n"
     "                    transactions, recovery, isolation, ballots, outages, overload,\n"
     "                    collections, settling, caches, scans, convergent, regions, outdated,\n"
     "                    bystanders, hung, changes, racks, transfers, undo, quiet, overwrites,\n"

@@ -489,7 +489,8 @@ static void key_init(struct sim *sim, enum key_class class, bool once)
     (void)snprintf(key->name, sizeof(key->name), sim->swarm.one_slot ? "{t}%c%u" : "%c%u",
                    LETTERS[class], index);
     key->class = class;
-    bool weak = class == KEY_QUORUM || class == KEY_SLOPPY || class == KEY_COUNTER;
+    bool weak = class == KEY_QUORUM || class == KEY_SLOPPY || class == KEY_COUNTER ||
+                (sim->swarm.mixes_writes && index % 2 == 1);
     key->database = weak ? sim->swarm.quorum_database : sim->swarm.database;
     key->once = once;
     history_init(&key->history);
@@ -578,7 +579,7 @@ static void send_one(struct sim *sim, struct sim_client *client)
         transactions_send(sim, client, key);
         return;
     case KEY_CAUSAL:
-        causal_send(sim, client, key);
+        (swarm->mixes_writes ? mixed_send : causal_send)(sim, client, key);
         return;
     case KEY_COUNTER:
     case KEY_SEQUENCE:
@@ -637,7 +638,7 @@ void workload_on_wake(struct sim *sim, struct sim_client *client)
 void workload_audit_key(struct sim *sim, struct sim_client *client, unsigned key)
 {
     if (sim->workload.keys[key].class == KEY_CAUSAL) {
-        causal_send_get(sim, client, key, true);
+        (sim->swarm.mixes_writes ? mixed_send_get : causal_send_get)(sim, client, key, true);
     } else if (sim->workload.keys[key].class >= KEY_LIST) {
         transactions_send_get(sim, client, key);
     } else {
@@ -663,6 +664,7 @@ void workload_release(struct sim *sim)
         history_release(&sim->workload.keys[i].expiries);
         causal_release(&sim->workload.keys[i].causal);
     }
+    mixed_release(sim);
     mem_free(sim->workload.value_keys);
     buf_release(&sim->workload.value);
 }

@@ -6,6 +6,7 @@
 
 #include "chaos/checkers/history.h"
 #include "tests/sim/check/causal.h"
+#include "tests/sim/check/mixed.h"
 #include "tests/sim/world/client.h"
 
 enum {
@@ -38,6 +39,7 @@ struct sim_workload {
     uint64_t done, refused, unknown;
     /* The number of databases for which the audit has run KEYS, and DBSIZE, on node i. */
     unsigned listed[SIM_NODES_MAX], counted[SIM_NODES_MAX];
+    struct sim_mixed mixed;
     struct buf value; /* Text of the last generated value. */
 };
 

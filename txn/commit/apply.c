@@ -6,6 +6,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
+#include "quorum/record/sibling.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/vnode/layer.h"
@@ -207,15 +208,12 @@ static void store_version(struct txn_voter *voter, const struct attempt_item *it
 
 bool apply_is_news(const struct attempt_item *it, const struct object *object)
 {
-    const struct version *top = object_top(object);
-
     for (size_t at = 0; at < it->replaced.size; at += sizeof(struct dot)) {
         if (object_find(object, txn_dot_at(it->replaced, at)) != NULL) {
             return true;
         }
     }
-    return top == NULL || rank_compare(rank_of(top), rank_of(&it->version)) < 0 ||
-           MUTANT(txn_outranked_issued);
+    return !object_outranks(object, &it->version) || MUTANT(txn_outranked_issued);
 }
 
 /* Store the version of one item, and return false if it has to wait for its record. A quarantined

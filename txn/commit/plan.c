@@ -7,6 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/throttle.h"
 #include "quorum/record/key.h"
+#include "quorum/record/sibling.h"
 #include "quorum/record/tally.h"
 #include "quorum/vnode/settling.h"
 #include "quorum/vnode/vnodes.h"
@@ -184,7 +185,11 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
         item.is_exclusive =
             (has_lead || item.expiry_ms != 0 || item.stale_ms != 0) && !MUTANT(txn_ttl_lock_shared);
     }
-    if (item.writes) {
+    struct rank stamped = {read->stamp.timestamp, read->stamp.origin, read->stamp.revision};
+    if (item.writes && access->write.only_expiry && read->is_causal) {
+        stamped.origin = read->dot;
+        item.version = mark_make(stamped, access->write.expiry_ms);
+    } else if (item.writes) {
         if (access->write.live) {
             item.version = (struct version){.kind = VERSION_VALUE,
                                             .type = access->write.type,
@@ -198,6 +203,10 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
             }
         }
         rank_assign(&item.version, rank_of_write(env, access));
+        if (access->write.only_expiry && !MUTANT(txn_ttl_forgets_first_rank)) {
+            item.version.flags |= VERSION_HAS_BASE;
+            item.version.base = read->first_rank.timestamp != 0 ? read->first_rank : stamped;
+        }
         item.replaced = read->siblings;
         hlc_observe(env, item.version.timestamp);
     }

@@ -6,6 +6,7 @@
 #include "quorum/record/counter.h"
 #include "quorum/record/key.h"
 #include "quorum/record/rank.h"
+#include "quorum/record/sibling.h"
 
 static const uint64_t ABSENT = 1ULL << 63; /* In `others` of a stamp. */
 
@@ -60,6 +61,13 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
     record.value = shown.payload;
     record.expiry_ms = shown.expiry_ms;
     record.stamp = (struct txn_stamp){shown.timestamp, version_origin(&shown), shown.revision, 0};
+    record.is_causal = version_is_sibling(&shown);
+    if (record.is_causal) {
+        record.dot = shown.dot;
+        record.stamp.revision = sibling_marked_rank(object, &shown).revision;
+    } else if ((shown.flags & VERSION_HAS_BASE) != 0) {
+        record.first_rank = shown.base;
+    }
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (contributes(object, version, &shown, wall_ms)) {

@@ -236,10 +236,13 @@ static bool names_dot(struct bytes dots, struct dot dot)
 }
 
 /* Return true if the new version would replace everything that the record holds. Otherwise the
- * commit would succeed, but readers would not see it. A sibling is not replaced by a higher rank,
- * so the item must name the dot of each. */
+ * commit would succeed, but readers would not see it. A causal value without a floor is not
+ * replaced by a higher rank, so the item must name the dot of each. A mark replaces nothing. */
 static bool supersedes(const struct attempt_item *it, const struct object *object)
 {
+    if (it->version.kind == VERSION_TTL_MARK) {
+        return true;
+    }
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version_is_sibling(version) && !names_dot(it->replaced, version->dot)) {

@@ -941,7 +941,11 @@ static void describe_entry(const struct txn_view_entry *entry, int64_t now_ms,
                                        .type = entry->value->type,
                                        .keeps_value = entry->value->omitted_size > 0,
                                        .value = entry->value->bytes,
+                                       .only_expiry = entry->value->is_as_read,
                                        .expiry_ms = entry->value->expiry_ms};
+    if (access->write.only_expiry && access->read.is_causal) { /* A mark has no value. */
+        access->write.value = (struct bytes){NULL, 0};
+    }
 }
 
 /* The pages of a new collection are direct writes, and need no locks (rule 8 of

@@ -493,6 +493,7 @@ static struct txn_value value_in(const struct txn_record *record)
 {
     return (struct txn_value){.type = record->type,
                               .has_siblings = record->has_siblings,
+                              .is_as_read = true,
                               .omitted_size = record->omitted_size,
                               .bytes = record->value,
                               .expiry_ms = record->expiry_ms};
@@ -747,10 +748,22 @@ bool txn_view_keep_value(struct txn_view *view, struct bytes key, int64_t expiry
     }
     ASSERT(entry->read);
     value.expiry_ms = expiry_ms;
+    value.is_as_read = false;
     if (charge(view, WRITE_SIZE + (entry->written ? 0 : value.omitted_size))) {
         (void)write_entry(view, index, &value);
     }
     return true;
+}
+
+void txn_view_note_only_expiry(struct txn_view *view, struct bytes key)
+{
+    uint32_t index = index_of(view, key);
+    struct txn_view_entry *entry = &view->entries[index];
+
+    if (view->outcome == OUTCOME_DONE && entry->written && entry->live) {
+        ASSERT(entry->read);
+        ((struct txn_value *)(uintptr_t)entry->value)->is_as_read = true; /* The view's own copy. */
+    }
 }
 
 void txn_view_note_sibling_read(struct txn_view *view, struct bytes key)

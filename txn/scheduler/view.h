@@ -26,6 +26,7 @@ struct txn_view;
 struct txn_value {
     uint8_t type;      /* enum value_type. */
     bool has_siblings; /* The key has further values. A write ignores this field. */
+    bool is_as_read;   /* At most the TTL differs from the record's. A write ignores this field. */
     /* If not 0, the value has this size, and `bytes` is empty: see txn_view_get_range. It is a
      * separate string, or in a large view any string or a collection without pages and field TTLs.
      * A write ignores this field. */
@@ -77,6 +78,9 @@ enum txn_get txn_view_get_range(struct txn_view *view, struct bytes key, struct 
  * not passed, and return true. The value is not loaded, but counts toward the limit, at which the
  * transaction fails. Otherwise do nothing, and return false. */
 bool txn_view_keep_value(struct txn_view *view, struct bytes key, int64_t expiry_ms);
+/* Declare that the latest write of `key` has changed only the TTL of a string with `is_as_read`.
+ * The contexts of causal writes then stay valid. This needs feature level 4. */
+void txn_view_note_only_expiry(struct txn_view *view, struct bytes key);
 /* Read a key like txn_view_get, but do not have the commit validate it. The value can be stale, so
  * the program must be able to tell from a validated record whether it is the right one. */
 enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_value *value);

@@ -62,7 +62,7 @@ static void reply_sibling(struct reply *reply, const struct version *version, in
 /* Append the context for the key of a call that has kept it as its second argument. Return how many
  * leading dots the context covers. */
 static uint32_t put_context(const struct call *call, const struct seen_dot *dots, uint32_t count,
-                            struct buf *token)
+                            struct rank floor, struct buf *token)
 {
     struct clients *clients = call->clients;
     uint32_t argc;
@@ -70,7 +70,7 @@ static uint32_t put_context(const struct call *call, const struct seen_dot *dots
     struct bytes key = key_encode(&clients->arena, call->database, name);
     struct causal_token_binding binding = clients_token_binding(clients, key);
 
-    return causal_token_encode_context(&binding, dots, count, &clients->arena, token);
+    return causal_token_encode_context(&binding, dots, count, floor, &clients->arena, token);
 }
 
 static bool has_dot(const struct seen_dot *dots, uint32_t count, struct dot dot)
@@ -118,7 +118,7 @@ static void reply_read(struct call *call, struct reply *reply, const struct op_r
     struct buf token = arena_buf(&clients->arena, CAUSAL_TOKEN_SIZE_MAX);
     uint32_t count;
     const struct seen_dot *dots = order_dots(result, &clients->arena, &count);
-    uint32_t covered_count = put_context(call, dots, count, &token);
+    uint32_t covered_count = put_context(call, dots, count, result->floor, &token);
     uint32_t more_count = result->siblings_count - MIN(covered_count, result->siblings_count);
 
     reply_map(reply, 2U + (more_count > 0));
@@ -195,11 +195,11 @@ static bool causal_options(struct invocation *in, uint32_t at, struct op *op, bo
         return true;
     }
     struct causal_token_binding binding = clients_token_binding(in->clients, in->key);
-    struct seen_dot *dots = NULL;
+    struct causal_context context = {0};
     enum causal_token_result result =
-        causal_token_decode(&binding, token, &in->clients->arena, &dots, &op->context_count);
+        causal_token_decode_context(&binding, token, &in->clients->arena, &context);
     /* Only session tokens use actor 0, which no write has. The dots are sorted by actor. */
-    if (result == CAUSAL_TOKEN_OK && op->context_count > 0 && dots[0].dot.actor == 0) {
+    if (result == CAUSAL_TOKEN_OK && context.count > 0 && context.dots[0].dot.actor == 0) {
         result = CAUSAL_TOKEN_MALFORMED;
     }
     if (result != CAUSAL_TOKEN_OK) {
@@ -207,7 +207,9 @@ static bool causal_options(struct invocation *in, uint32_t at, struct op *op, bo
                            causal_token_error_text(result));
         return false;
     }
-    op->context = dots;
+    op->context = context.dots;
+    op->context_count = context.count;
+    op->floor = context.floor;
     return true;
 }
 
@@ -221,7 +223,7 @@ static void on_written_for_context(struct call *call, uint32_t part, const struc
     if (outcome_check(&reply, result, true)) {
         struct buf token = arena_buf(&call->clients->arena, CAUSAL_TOKEN_SIZE_MAX);
         const struct seen_dot written = {result->dot, result->timestamp};
-        (void)put_context(call, &written, written.dot.counter > 0, &token);
+        (void)put_context(call, &written, written.dot.counter > 0, result->floor, &token);
         reply_bulk(&reply, buf_bytes(&token));
     }
     call_finish(call);
@@ -272,6 +274,7 @@ static void reply_version(struct reply *reply, const struct version *version, in
                            : version->kind == VERSION_TOMBSTONE   ? "tombstone"
                            : version->kind == VERSION_COUNTER     ? "counter"
                            : version->kind == VERSION_COUNTER_TTL ? "span"
+                           : version->kind == VERSION_TTL_MARK    ? "ttl"
                            : version->kind == VERSION_CONVERGENT
                                ? "convergent"
                                : data_type_of(version->type)->name);

@@ -88,6 +88,11 @@ static inline struct version *some_versions(struct maker *maker, uint32_t count,
             versions[i].origin = some_dot(maker);
             versions[i].revision = prng_next(&maker->prng) | 1;
         }
+        if (prng_chance(&maker->prng, 4)) {
+            versions[i].flags |= VERSION_HAS_BASE;
+            versions[i].base = (struct rank){.timestamp = 1 + some(maker), .revision = 1};
+            versions[i].base.origin = some_dot(maker);
+        }
     }
     return versions;
 }

@@ -67,6 +67,8 @@ void format_version(struct world *world, struct buf *out, const struct version *
                                                                 : " a tombstone");
     } else if (version->kind == VERSION_COUNTER_TTL) {
         buf_printf(out, " a span");
+    } else if (version->kind == VERSION_TTL_MARK) {
+        buf_printf(out, " a mark");
     } else if (version->kind == VERSION_RANGE_TOMBSTONE) {
         buf_printf(out, " a clear");
     } else if (version->kind == VERSION_CONVERGENT) {

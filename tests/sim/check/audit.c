@@ -152,7 +152,9 @@ void audit_on_reply(struct sim *sim, struct sim_client *client, const struct com
     }
     key->audited[node] = true;
     if (key->class == KEY_CAUSAL) {
-        key->audit_value[node] = key->causal.reads[command->ops[0]].shown.count;
+        key->audit_value[node] = sim->swarm.mixes_writes
+                                     ? mixed_shown_count(sim, command)
+                                     : key->causal.reads[command->ops[0]].shown.count;
     } else if (key->class >= KEY_LIST) {
         key->audit_value[node] = transactions_audit_value(reply);
     } else {

@@ -126,7 +126,7 @@ static void check_history(struct sim *sim, unsigned index)
         check_settling(sim, key);
         break;
     case KEY_CAUSAL:
-        causal_check(sim, index);
+        (sim->swarm.mixes_writes ? mixed_check : causal_check)(sim, index);
         break;
     case KEY_LIST:
     case KEY_ACCOUNT:
@@ -202,7 +202,7 @@ static void check_key(struct sim *sim, unsigned index)
                                         subject_of_name(sim, sim->workload.keys[index].name)};
 
     check_history(sim, index);
-    if (excuses_withdraw_failure(sim, &anomaly)) {
+    if (!sim->swarm.mixes_writes && excuses_withdraw_failure(sim, &anomaly)) {
         const struct period cause = excuses_period(sim, &anomaly);
         check_outside(sim, index, (struct period){cause.from_ns, UINT64_MAX}, check_history);
         check_outside(sim, index, (struct period){0, cause.until_ns}, check_survival);

@@ -74,17 +74,20 @@ static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
     return dot != NULL && version->kind == VERSION_TOMBSTONE;
 }
 
-/* Record the dot of a value that RF.SET has written. Other payloads, such as pages and cursors, are
- * binary and can look like any value id. */
+/* Record the dot of a value that RF.SET has written, or in check/mixed.h a SET. Other payloads,
+ * such as pages and cursors, are binary and can look like any value id. */
 static void note_causal(struct sim *sim, struct bytes key, const struct version *version,
                         const struct sim_dot *dot)
 {
     struct sim_invariants *invariants = &sim->invariants;
-    if (version->kind != VERSION_VALUE || (version->flags & VERSION_CAUSAL) == 0 ||
-        key_is_cursor(key)) {
+    bool is_wanted = (version->flags & VERSION_CAUSAL) != 0 || sim->swarm.mixes_writes;
+    if (version->kind != VERSION_VALUE || !is_wanted || key_is_internal(key)) {
         return;
     }
     uint64_t value = workload_value_id(sim, version->payload);
+    if (sim->swarm.mixes_writes && (value == 0 || invariants_causal_dot(sim, value) != NULL)) {
+        return; /* A TTL update or a RENAME has written the value again. */
+    }
     if (value >= invariants->causal_dots_count) {
         uint64_t count = MAX((uint64_t)256, 2 * value);
         invariants->causal_dots = mem_resize(invariants->causal_dots, count * sizeof(dot));
@@ -172,7 +175,8 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
         .committed = sim->nodes[node].committed,
         .flags = version->flags,
         .is_tombstone = version->kind == VERSION_TOMBSTONE,
-        .expires = version->expiry_ms != 0,
+        /* A floor ends a TTL update as an expiry does (quorum/record/sibling.h). */
+        .expires = version->expiry_ms != 0 || (sim->swarm.mixes_writes && version->revision > 0),
         .of_duplicate = clone_is_duplicated(sim, node),
     };
     struct sim_dot *first = map_get(&invariants->dots, id);

@@ -75,6 +75,7 @@ enum profile {
     PROFILE_FILLS,           /* Empty vnodes are filled while nodes crash. */
     PROFILE_PATHS,           /* Pipelined SETs of the same keys are commits and plain writes. */
     PROFILE_LATE_HINTS,      /* A coordinator loses its disk while its fallbacks are away. */
+    PROFILE_MIXED,           /* Causal and ordinary commands meet on the same keys. */
     PROFILES_COUNT,
 };
 

@@ -92,7 +92,7 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
     sim->workload.refused += refused;
     sim->workload.unknown += !refused;
     if (command->kind >= COMMAND_CAUSAL_GET) {
-        causal_on_error(sim, command, refused);
+        (sim->swarm.mixes_writes ? mixed_on_error : causal_on_error)(sim, command, refused);
         return;
     }
     if (command->kind == COMMAND_CONVERGENT && refused) {
@@ -360,7 +360,11 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
     case COMMAND_CAUSAL_GET:
     case COMMAND_CAUSAL_SET:
     case COMMAND_CAUSAL_DEL:
-        causal_on_reply(sim, client, command, reply);
+        if (sim->swarm.mixes_writes) {
+            mixed_on_reply(sim, command, reply);
+        } else {
+            causal_on_reply(sim, client, command, reply);
+        }
         return true;
     default:
         return transactions_on_reply(sim, client, command, reply);
@@ -372,6 +376,7 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
 {
     bool of_collections = is_about_collections(command);
     if (reply->type != RESP_ERROR || (of_collections && collections_is_result(sim, reply)) ||
+        (command->kind == COMMAND_CAUSAL_SET && mixed_is_result(sim, reply)) ||
         (command->kind == COMMAND_CONVERGENT && resp_is_error(reply, "WRONGTYPE"))) {
         if (of_collections ? !collections_on_reply(sim, command, reply)
                            : !on_success(sim, client, command, reply)) {

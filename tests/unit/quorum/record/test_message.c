@@ -102,8 +102,8 @@ TEST(a_version_is_consistent)
     for (uint8_t kind = VERSION_COUNTER_TTL + 1; kind < VERSION_CONVERGENT; kind++) {
         ck_assert(!accepts_version(VERSION(.kind = kind))); /* Release 1.0 used these. */
     }
-    ck_assert(!accepts_version(VERSION(.kind = VERSION_RANGE_TOMBSTONE + 1)));
-    ck_assert(!accepts_version(VERSION(.flags = 0x40)));
+    ck_assert(!accepts_version(VERSION(.kind = VERSION_TTL_MARK + 1)));
+    ck_assert(!accepts_version(VERSION(.flags = 0x04)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .flags = 4)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .type = VALUE_TYPES_COUNT)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_TOMBSTONE, .type = VALUE_HASH)));

@@ -163,8 +163,8 @@ static uint32_t covered_count(uint32_t count, uint32_t actors_count, uint64_t fi
             ((uint64_t)1700000000000 + prng_below(&fixture.prng, 1000000000)) << 16};
         newest = MAX(newest, dots[i].timestamp);
     }
-    uint32_t covered =
-        causal_token_encode_context(&fixture.binding, dots, count, &fixture.arena, &fixture.token);
+    uint32_t covered = causal_token_encode_context(&fixture.binding, dots, count, (struct rank){0},
+                                                   &fixture.arena, &fixture.token);
     ck_assert_int_eq(causal_token_decode(&fixture.binding, buf_bytes(&fixture.token),
                                          &fixture.arena, &back, &back_count),
                      CAUSAL_TOKEN_OK);
