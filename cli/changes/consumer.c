@@ -707,21 +707,6 @@ static void take_siblings(const redisReply *reply, struct arena *arena, struct c
     change->siblings_count = list->elements;
 }
 
-bool consumer_has_state(struct consumer *consumer, const struct change *change, bool *is_same)
-{
-    struct pipeline pipeline = pipeline_new();
-    struct change own = {.kind = CHANGE_SET};
-
-    pipeline_add_read(&pipeline, &consumer->nodes,
-                      (struct key_read){"DUMP", NULL, change->database, change->key});
-    bool is_done = pipeline_run(consumer, &pipeline) &&
-                   take_value(consumer, pipeline_reply(&pipeline, 0), &own);
-    *is_same = is_done && own.kind == change->kind && own.error == NULL && change->error == NULL &&
-               (own.kind == CHANGE_DELETE || bytes_equal(own.value, change->value));
-    pipeline_release(&pipeline);
-    return is_done;
-}
-
 /* DUMP refuses a string with siblings, so GET must supply the newest. The value is copied into
  * `arena`. Return false after printing an error. */
 static bool fetch_newest(struct consumer *consumer, struct change *change, struct arena *arena)
@@ -735,6 +720,25 @@ static bool fetch_newest(struct consumer *consumer, struct change *change, struc
         change->value = encode_string(redis_reply_bytes(pipeline_reply(&pipeline, 0)), arena);
         change->error = NULL;
     }
+    pipeline_release(&pipeline);
+    return is_done;
+}
+
+bool consumer_has_state(struct consumer *consumer, const struct change *change, bool *is_same)
+{
+    struct pipeline pipeline = pipeline_new();
+    struct change own = {.kind = CHANGE_SET, .database = change->database, .key = change->key};
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    pipeline_add_read(&pipeline, &consumer->nodes,
+                      (struct key_read){"DUMP", NULL, change->database, change->key});
+    bool is_done = pipeline_run(consumer, &pipeline) &&
+                   take_value(consumer, pipeline_reply(&pipeline, 0), &own) &&
+                   (own.error == NULL || fetch_newest(consumer, &own, &arena));
+    *is_same = is_done && own.kind == change->kind && own.error == NULL && change->error == NULL &&
+               (own.kind == CHANGE_DELETE || bytes_equal(own.value, change->value));
+    arena_release(&arena);
     pipeline_release(&pipeline);
     return is_done;
 }

@@ -31,11 +31,12 @@ struct examination {
     bool is_written, has_failed;
 };
 
-/* The expiry of a large collection or of a hash's field causes a change too. */
+/* The expiry of a large collection, of a hash's field or of a sibling causes a change too. */
 static void examine(void *context, const struct change *change)
 {
     struct examination *examination = context;
-    bool may_be_expiry = change->kind == CHANGE_DELETE ||
+    bool is_string = change->kind == CHANGE_SET && strcmp(change->type, "string") == 0;
+    bool may_be_expiry = change->kind == CHANGE_DELETE || is_string ||
                          (change->kind == CHANGE_SET && strcmp(change->type, "hash") == 0);
     bool is_same = false;
 
@@ -44,6 +45,12 @@ static void examine(void *context, const struct change *change)
     }
     if (may_be_expiry) {
         examination->has_failed = !consumer_has_state(examination->source, change, &is_same);
+    }
+    if (is_same && is_string) {
+        int64_t expiry_ms = 0;
+        examination->has_failed = !consumer_read_expiries(
+            examination->source, (unsigned)change->database, &change->key, 1, &expiry_ms);
+        is_same = MAX(expiry_ms, 0) == change->expiry_ms;
     }
     examination->is_written = !is_same;
 }

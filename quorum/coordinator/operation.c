@@ -773,6 +773,9 @@ const struct operation *operation_of(const struct request *request)
     if (request->op.step == OP_STEP_WRITE) {
         return &COPY; /* It decides only if it has become a read. */
     }
+    if (request->op.announces) {
+        return &OPERATION_ANNOUNCE;
+    }
     if (request->op.compacts || request->op.evicts) {
         return request->op.evicts ? &OPERATION_EVICT : &OPERATION_COMPACT;
     }

@@ -453,6 +453,34 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
     return write;
 }
 
+static int64_t unannounced_ms(const struct env *env, const struct query_result *found)
+{
+    const struct object *object = &found->merged.object;
+
+    return sibling_unannounced_ms(object, object_expired_ms(env, object));
+}
+
+/* The `decide` step of the announcement that a sibling has expired. */
+static enum decision announce_decide(struct coordinator *coordinator, struct request *request,
+                                     const struct query_result *found)
+{
+    request->result.found = true; /* The key remains, so no event is due. */
+    return unannounced_ms(coordinator->env, found) != 0 ? DECISION_WRITE : DECISION_REPLY;
+}
+
+/* The `build` step: a tombstone that names nothing and has no floor. It ranks directly above the
+ * key's versions, so none of them drops it, and it outranks no later write. */
+static struct new_version announce_build(struct coordinator *coordinator, struct request *request,
+                                         const struct query_result *found)
+{
+    struct version version =
+        tombstone_above(object_top(&found->merged.object), next_dot(coordinator, request));
+
+    version_set_floor(&version, (struct rank){0});
+    version.revision = MAX(version.revision, (uint64_t)unannounced_ms(coordinator->env, found));
+    return (struct new_version){.version = version};
+}
+
 /* -- Eviction (keyspace/eviction/eviction.h). */
 
 static bool was_sampled(const struct op *op, struct dot dot)
@@ -663,4 +691,5 @@ const struct operation OPERATION_DELETE_EXPIRED = {.decide = increment_decide_ex
                                                    .build = increment_build_expiry};
 const struct operation OPERATION_TTL_UPDATE = {
     .decide = ttl_update_decide, .build = ttl_update_build, .amend = ttl_update_amend};
+const struct operation OPERATION_ANNOUNCE = {.decide = announce_decide, .build = announce_build};
 const struct operation OPERATION_EVICT = {.decide = evict_decide, .build = evict_build};

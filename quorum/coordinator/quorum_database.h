@@ -18,4 +18,5 @@ void counter_compact_prune(struct coordinator *coordinator);
 extern const struct operation OPERATION_INCREMENT;      /* INCR and related commands. */
 extern const struct operation OPERATION_DELETE_EXPIRED; /* The active expiry of counters. */
 extern const struct operation OPERATION_TTL_UPDATE;     /* EXPIRE, PERSIST and GETEX. */
-extern const struct operation OPERATION_EVICT;          /* OP_DELETE_EXPIRED with `evicts`. */
+extern const struct operation OPERATION_ANNOUNCE,
+    OPERATION_EVICT; /* OP_DELETE_EXPIRED with `evicts`. */

@@ -8,6 +8,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/convergent.h"
+#include "quorum/record/sibling.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
@@ -137,9 +138,24 @@ static void start_delete(struct sweep *sweep, const struct op *op)
     }
 }
 
-/* Delete the counters of an expired value with a quorum write. Only the first ready replica does
- * so. Every replica schedules another visit first, which repeats the attempt if it has failed, was
- * interrupted by a crash, or has become the task of another replica.
+/* Start a quorum delete if this is the first ready replica. Every replica schedules another visit
+ * first, which repeats the attempt if it has failed, was interrupted by a crash, or has become the
+ * task of another replica. */
+static void start_at_first_replica(struct sweep *sweep, uint16_t partition, const struct op *op)
+{
+    unsigned first = 0;
+    unsigned self = (unsigned)replica_index(sweep->env, partition, sweep->env->options.self);
+
+    while (first < self && !replica_is_ready(sweep->vnodes, partition, first)) {
+        first++;
+    }
+    sweep_schedule_retry_key(sweep->schedule, op->key);
+    if (first == self) {
+        start_delete(sweep, op);
+    }
+}
+
+/* Delete the counters of an expired value with a quorum write.
  *
  * The deletion of an expired counter queries all replicas (rule 5 of model/region_model.py),
  * because another region may have extended the TTL with a regional write. While that cannot
@@ -147,8 +163,6 @@ static void start_delete(struct sweep *sweep, const struct op *op)
 static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes key)
 {
     struct op op = {.kind = OP_DELETE_EXPIRED, .timeout_ms = DELETE_TIMEOUT_MS, .key = key};
-    unsigned first = 0;
-    unsigned self = (unsigned)replica_index(sweep->env, partition, sweep->env->options.self);
 
     ASSERT(sweep->env->replicas[partition].self >= 0);
     if (replica_list_spans_regions(&sweep->env->replicas[partition]) &&
@@ -159,13 +173,7 @@ static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes
         }
         op.r = ROUND_ALL_REPLICAS;
     }
-    while (first < self && !replica_is_ready(sweep->vnodes, partition, first)) {
-        first++;
-    }
-    sweep_schedule_retry_key(sweep->schedule, key);
-    if (first == self) {
-        start_delete(sweep, &op);
-    }
+    start_at_first_replica(sweep, partition, &op);
 }
 
 /* Start a delete that queries all replicas, if `is_responsible`. The key waits in the backlog while
@@ -187,6 +195,24 @@ static void delete_with_all(struct sweep *sweep, struct bytes key, bool compacts
     sweep_schedule_retry_key(sweep->schedule, key);
     if (is_responsible) {
         start_delete(sweep, &op);
+    }
+}
+
+/* Delete the siblings that have expired by `limit_ms`. While that cannot succeed, announce their
+ * expiry to the change stream. */
+static void end_siblings(struct sweep *sweep, struct bytes key, const struct object *object,
+                         int64_t limit_ms)
+{
+    const struct op op = {
+        .kind = OP_DELETE_EXPIRED, .announces = true, .timeout_ms = DELETE_TIMEOUT_MS, .key = key};
+    uint16_t partition = partition_of_key(sweep->env, key);
+
+    if (!vnode_has_all_replicas(sweep->vnodes, partition) &&
+        sibling_unannounced_ms(object, limit_ms) != 0) {
+        start_at_first_replica(sweep, partition, &op);
+    } else {
+        delete_with_all(sweep, key, false /* compacts */,
+                        sweep->env->replicas[partition].self == 0);
     }
 }
 
@@ -285,7 +311,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     }
     bool gone = expired > 0 && !has_value(&object) && !key_is_internal(key);
     if (awaits_all) {
-        delete_with_all(sweep, key, false /* compacts */, self == 0);
+        end_siblings(sweep, key, &object, limit_ms);
     } else if (object_has_hidden(&object, limit_ms)) {
         delete_expired(sweep, index, key);
     } else if (compacts) {

@@ -68,6 +68,7 @@ struct op {
     bool removes;      /* OP_EDIT: the command only removes, so it may use the disk's reserve. */
     bool compacts;     /* OP_DELETE_EXPIRED: the key has a convergent collection. */
     bool evicts;       /* OP_DELETE_EXPIRED: delete the key if it has only the `context`. */
+    bool announces;    /* OP_DELETE_EXPIRED: only log the expiry (sibling_unannounced_ms). */
     bool wants_access; /* OP_GET: the result carries `access`. */
     bool is_local;     /* Fail instead of forwarding, so that this replica's copy takes part. */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */

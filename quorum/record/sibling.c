@@ -183,3 +183,22 @@ bool object_has_dead_sibling(const struct object *object, int64_t wall_ms)
     }
     return false;
 }
+
+int64_t sibling_unannounced_ms(const struct object *object, int64_t wall_ms)
+{
+    int64_t expired_ms = 0;
+    uint64_t announced_ms = 0; /* The revision of any other tombstone is far lower. */
+    bool has_value = false;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_TOMBSTONE) {
+            announced_ms = MAX(announced_ms, version->revision);
+        } else if (version->kind == VERSION_VALUE && !version_is_gone(version, wall_ms)) {
+            has_value = true;
+        } else if (version_is_sibling(version)) {
+            expired_ms = MAX(expired_ms, version->expiry_ms);
+        }
+    }
+    return has_value && (uint64_t)expired_ms > announced_ms ? expired_ms : 0;
+}

@@ -65,3 +65,10 @@ void object_prune_marks(struct object *object, const struct dotset *vector);
 bool sibling_is_dead(const struct object *object, const struct version *version, int64_t wall_ms);
 /* Return true if sibling_is_dead holds for any version. */
 bool object_has_dead_sibling(const struct object *object, int64_t wall_ms);
+/* Return the time at which the last sibling has expired by `wall_ms`, if another value remains and
+ * no tombstone has announced that time. Otherwise return 0.
+ *
+ * The change stream reports only writes, and the write that deletes an expired sibling needs all
+ * replicas. While one is away, the expiry is therefore announced by a tombstone that removes no
+ * value, and has that time as its revision. Consumers then get the value that has taken over. */
+int64_t sibling_unannounced_ms(const struct object *object, int64_t wall_ms);

@@ -1,5 +1,6 @@
 """Siblings survive the change stream, an export, an import, and an import that follows."""
 
+import itertools
 import os
 import re
 import subprocess
@@ -10,7 +11,7 @@ from chaos.support.processes import exit_of, read_text, start_redis, stop
 from chaos.support.resp import Connection, served
 from chaos.support.waiting import wait_until
 from tests.e2e.data.backup import proxy
-from tests.e2e.data.follow import QUORUM_DATABASE, RULES, Follower, by_key, read_changes, write
+from tests.e2e.data.follow import QUORUM_DATABASE, RULES, Follower, by_key, check_refused, read_changes, write
 from tests.e2e.data.migrate import FAR_MS
 from tests.support.cases import arguments, main, run_steps
 
@@ -167,6 +168,28 @@ def a_batch_that_is_read_again_keeps_its_siblings(source, target):
     check_copy(target)
 
 
+def the_expiry_of_a_sibling_in_the_target_is_no_write(source, target):
+    def stops_in_time():
+        write(source[0], ("FLUSHALL",), ("RF.SET", "cart", "a"), ("RF.SET", "cart", "b"))
+        write(target[0], ("FLUSHALL",))
+        with Follower(source, target[0].port) as follower:
+            write(source[0], ("RF.SET", "cart", "brief", "PX", next(times)))
+            follower.finish()
+        read_changes(target[0], "--now", "expiry")
+        return len(read_siblings(target[0].port, 0, "cart")) == 3
+
+    times = itertools.count(3000, 2000)
+    wait_until(stops_in_time, "the follower stops before the expiry")
+    wait_until(
+        lambda: by_key(read_changes(target[0], "expiry")).get("cart", {}).get("value") == "b",
+        "the stream of the target has the older sibling",
+    )
+    with Follower(source, target[0].port) as follower:
+        follower.finish()
+    write(target[0], ("SET", "cart", "b", "EX", 1000))
+    check_refused(source, target[0].port, "has been written to")
+
+
 def redis_gets_the_newest_and_the_keys_are_named(source, _):
     directory = os.path.join(source.root, "redis")
     os.mkdir(directory)
@@ -203,6 +226,7 @@ def body():
                 a_follower_keeps_siblings,
                 a_follower_completes_what_an_earlier_release_has_left_out,
                 a_batch_that_is_read_again_keeps_its_siblings,
+                the_expiry_of_a_sibling_in_the_target_is_no_write,
                 redis_gets_the_newest_and_the_keys_are_named,
             ],
             source,
