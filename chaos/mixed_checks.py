@@ -55,12 +55,15 @@ class Read:
 
 
 class History:
-    """The writes and reads of one key. Two writes within `slack_ns` may have timestamps in the opposite order."""
+    """The writes and reads of one key. Two writes within `slack_ns` may have timestamps in the opposite order.
+
+    It is 0 if every write has a majority of the replicas."""
 
     def __init__(self, writes: list[Write], reads: list[Read], slack_ns: float = 0, clocks_ns: float = 0) -> None:
         self.writes = [write for write in writes if write.outcome in (OK, UNCERTAIN)]
         self.reads = sorted(reads, key=lambda read: read.invoked)
         self.slack_ns = slack_ns + clocks_ns
+        self.has_majorities = slack_ns == 0
         self.clocks_ns = clocks_ns  # The largest difference between two wall clocks.
 
     def revived(self) -> Iterator[Problem]:
@@ -134,4 +137,6 @@ class History:
             return source.value in write.seen
         if write.kind == MOVE and write.value not in (source.value, ANY) and source.answered < write.invoked:
             return False  # It has found the value as a sibling, and had to refuse.
-        return write.kind != TOUCH and source.invoked <= write.ended + self.slack_ns
+        # With majorities, a causal write outranks the writes that were acknowledged before it, whatever the clocks say.
+        slack_ns = 0 if source.kind == CAUSAL and self.has_majorities else self.slack_ns
+        return write.kind != TOUCH and source.invoked <= write.ended + slack_ns

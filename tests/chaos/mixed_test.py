@@ -44,12 +44,17 @@ def a_plain_write_removes_everything_older():
 
 
 def only_the_slack_lets_two_writes_swap():
-    for slacks in {"slack_ns": 10}, {"clocks_ns": 10}:
+    for slacks in {"slack_ns": 10}, {"slack_ns": 4, "clocks_ns": 6}:
         check_ends([write(PLAIN, 0), write(CAUSAL, 11, "a")], {"": "ok"}, **slacks)
         check_ends([write(PLAIN, 0), write(CAUSAL, 12, "a")], {"": "lost"}, **slacks)
         check_ends([write(CAUSAL, 0, "a"), write(PLAIN, 11)], {"a": "ok"}, **slacks)
         check_ends([write(CAUSAL, 0, "a"), write(PLAIN, 12)], {"a": "revived"}, **slacks)
         check_ends([write(CAUSAL, 0, "a"), write(CAUSAL, 2, seen="a")], {"a": "revived"}, **slacks)
+
+
+def with_majorities_no_clock_lets_an_earlier_write_erase_a_causal_one():
+    check_ends([write(PLAIN, 0), write(CAUSAL, 2, "a")], {"": "lost"}, clocks_ns=10)
+    check_ends([write(PLAIN, 0), write(PLAIN, 2, "a")], {"": "ok"}, clocks_ns=10)
 
 
 def a_ttl_change_loses_and_revives_nothing():
@@ -109,6 +114,7 @@ def body():
         a_causal_write_removes_exactly_what_it_has_seen,
         a_plain_write_removes_everything_older,
         only_the_slack_lets_two_writes_swap,
+        with_majorities_no_clock_lets_an_earlier_write_erase_a_causal_one,
         a_ttl_change_loses_and_revives_nothing,
         a_late_hint_must_not_bring_back_a_deleted_value,
         an_expired_value_stays_away_unless_its_ttl_was_extended,
