@@ -860,15 +860,21 @@ const char *alerts_why_not_ready(struct clients *clients)
     return NULL;
 }
 
-/* Return why the node cannot take the clients of all `databases`, which is a mask. Without a sloppy
- * or smaller quorum, they cannot use `unusable` of the partitions. */
-static const char *why_no_traffic(struct clients *clients, uint16_t databases, unsigned unusable)
+/* Return why the node cannot take the clients of all `databases`, which is a mask. If one of them
+ * `is_regional`, its quorums suffice. */
+static const char *why_no_traffic(struct clients *clients, uint16_t databases, bool is_regional)
 {
     const struct cluster_view *view = clients_view(clients);
+    unsigned unusable = is_regional ? view->unserved : view->lost;
 
     if (!view->ready || !view->has_caught_up || view->members[view->self].is_withdrawn ||
         view->members[view->self].stops_soon) {
         return alerts_why_not_ready(clients);
+    }
+    if (view->users == USERS_STALE && !is_regional &&
+        (options_quorum_databases(clients->options) & databases) != databases) {
+        return "it serves only its quorum databases, until half of the members have confirmed its "
+               "users; /readyz?db=N checks one database";
     }
     if (unusable == 0 || unusable < strlen(view->map) ||
         (view->writable_databases & databases) == databases) {
@@ -885,14 +891,11 @@ static const char *why_no_traffic(struct clients *clients, uint16_t databases, u
 
 const char *alerts_why_no_traffic(struct clients *clients)
 {
-    return why_no_traffic(clients, UINT16_MAX, clients_view(clients)->unserved);
+    return why_no_traffic(clients, UINT16_MAX, clients_view(clients)->is_regional);
 }
 
 const char *alerts_why_no_traffic_in(struct clients *clients, unsigned database)
 {
-    const struct cluster_view *view = clients_view(clients);
-    bool is_regional = options_database_regional(clients->options, database);
-
     return why_no_traffic(clients, (uint16_t)(1U << database),
-                          is_regional ? view->unserved : view->lost);
+                          options_database_regional(clients->options, database));
 }
