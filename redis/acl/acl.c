@@ -162,6 +162,13 @@ static size_t find_hash(const struct acl_user *user, const uint8_t hash[HASH_SIZ
     return found;
 }
 
+bool acl_has_only_password(const struct acl_user *user, struct bytes rule)
+{
+    uint8_t hash[HASH_SIZE];
+
+    return user->passwords.size == HASH_SIZE && read_hash(rule, hash) && find_hash(user, hash) == 0;
+}
+
 static enum acl_error set_password(struct acl_user *user, struct bytes rule)
 {
     uint8_t hash[HASH_SIZE];

@@ -99,6 +99,8 @@ void acl_set_password(struct acl *acl, const char *password);
 bool acl_is_open(const struct acl *acl);
 /* Return whether any user has a password, or "default" is not open. */
 bool acl_has_passwords(const struct acl *acl);
+/* Return whether `rule`, which is >password or #hash, names the only password of `user`. */
+bool acl_has_only_password(const struct acl_user *user, struct bytes rule);
 /* Return the named user if it is enabled and accepts the password, otherwise NULL. */
 struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, struct bytes password);
 

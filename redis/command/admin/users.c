@@ -404,14 +404,17 @@ static enum run start(struct invocation *in, const struct bytes *argv, uint32_t 
     return RUN_STARTED;
 }
 
-/* Return true if a rule of ACL SETUSER can take a right away from `user`. */
+/* Return true if a rule of ACL SETUSER can take a right away from `user`. A first password does
+ * that, and still counts when it is repeated. `rule` has passed through without_password. */
 static bool rule_revokes(const struct acl_user *user, struct bytes rule)
 {
     static const char WORDS[] =
         "off nocommands clearselectors reset resetpass resetkeys resetchannels";
 
-    return rule.size > 0 && (strchr(user->nopass ? "-<!>#" : "-<!", rule.data[0]) != NULL ||
-                             command_has_word(WORDS, rule));
+    if (rule.size > 0 && rule.data[0] == '#') {
+        return user->nopass || acl_has_only_password(user, rule);
+    }
+    return rule.size > 0 && (strchr("-!", rule.data[0]) != NULL || command_has_word(WORDS, rule));
 }
 
 /* Return true if ACL SETUSER or ACL DELUSER is a revocation. The words of the command decide, and
