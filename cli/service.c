@@ -266,6 +266,10 @@ static int on_exit_of(struct service *service, unsigned index, uint64_t now_ms)
         log_line(&service->log, LOG_INFO, "%s was shut down, so the host stops", member->name);
         return 0;
     }
+    if (status == SERVER_HOST_FAILS) {
+        log_line(&service->log, LOG_ERROR, "%s has failed, and the host stops", member->name);
+        return 1;
+    }
     /* Members that serve continue if the configuration file is spoiled while they run. */
     if (status == 2 && !service->has_served) {
         log_line(&service->log, LOG_ERROR, "%s has refused to start, so the host stops",

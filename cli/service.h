@@ -11,6 +11,7 @@
  *     the same, but it may rejoin    starts it again (node/io/departure.h)
  *     SHUTDOWN                       stops the others and exits with 0
  *     it refuses to start            stops the others and exits with 2
+ *     its new cluster is dialed      stops the others and exits with 1 (node/cluster/rejoin.h)
  *     anything else                  starts it again after a delay that doubles up to 30 s; exits
  *                                    with 1 if the first member keeps failing and no other runs */
 #pragma once

@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "config/address.h"
 #include "config/secret.h"
+#include "ring/host.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -170,10 +171,15 @@ bool rejoin_on_listed(struct rejoin *rejoin, const struct connection *connection
     return true;
 }
 
-/* Return whether this process has lately created a cluster of which it is still the only member. */
+/* Return whether this process has lately created a cluster that still has no other host. */
 static bool is_new_and_alone(const struct rejoin *rejoin)
 {
-    return rejoin->began_empty && rejoin->members->count == 1 &&
+    for (uint16_t i = 0; i < rejoin->members->count; i++) {
+        if (!host_is_same(member_table_name(rejoin->members, i), rejoin->env->options.node_name)) {
+            return false;
+        }
+    }
+    return rejoin->began_empty &&
            node_env_since_ms(rejoin->env, rejoin->began_ns) < wait_ms(rejoin) + NEW_CLUSTER_MS;
 }
 
@@ -207,6 +213,7 @@ void rejoin_on_stranger(struct rejoin *rejoin, const struct connection *connecti
     (void)note_dial(rejoin, connection, hello->node_name, client);
     rejoin->alert_until_ns = node_env_after_ns(rejoin->env, ALERT_MS);
     if (has_same_name && is_new_and_alone(rejoin)) {
+        rejoin->has_stopped_host = true;
         node_env_fatal(rejoin->env,
                        "%s knows this node as a member of its cluster, so this node's data "
                        "directory must have been lost. To rejoin, use another, empty data-dir, the "

@@ -42,6 +42,7 @@ struct rejoin {
     char dialer[128];    /* The name of that dialer, or its address; "" if there has been none. */
     char contact[128];   /* Its client address, or a placeholder if that is of no use. */
     uint64_t alert_until_ns;
+    bool has_stopped_host; /* The node has stopped because its new cluster is dialed. */
 };
 
 /* Open the peer port of a single node, if it is free, so that another cluster can be noticed. */

@@ -12,8 +12,9 @@ enum {
     SERVER_RESTART = -1,
     SERVER_REFUSED = 2, /* As for invalid options, the service manager must not start it again. */
     /* One of several instances returns these in place of 0, unless a signal has stopped it. */
-    SERVER_LEFT = 3,      /* It has left the cluster. */
-    SERVER_SHUT_DOWN = 4, /* A client has sent SHUTDOWN. */
+    SERVER_LEFT = 3,       /* It has left the cluster. */
+    SERVER_SHUT_DOWN = 4,  /* A client has sent SHUTDOWN. */
+    SERVER_HOST_FAILS = 5, /* The other members of the host must stop too. */
 };
 
 /* The step that a node reports to systemd until it has joined. */
