@@ -6,6 +6,7 @@
 #include "redis/activity/activity.h"
 #include "redis/command/admin/acl.h"
 #include "redis/command/admin/latency.h"
+#include "redis/command/admin/members.h"
 #include "redis/command/admin/monitor.h"
 #include "redis/command/admin/sentinel.h"
 #include "redis/command/admin/slowlog.h"
@@ -123,6 +124,9 @@ static bool check_keys(struct invocation *in)
 
 static bool check_user(struct invocation *in)
 {
+    if (in->command->traits.admission.changes_members && members_is_proven_return(in)) {
+        return true;
+    }
     if (!in->command->traits.admission.no_auth && !login_is_authenticated(in->session)) {
         reply_error(&in->reply, "NOAUTH Authentication required.");
         return false;

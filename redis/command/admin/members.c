@@ -14,6 +14,7 @@
 #include "redis/session/operation.h"
 #include "ring/host.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* Copy a name, rack or address to `out`. Return false after replying with an error. */
@@ -361,6 +362,38 @@ static enum run admit(struct invocation *in, struct change_request *request, uns
     return change(in, request, args_count, reply_admission);
 }
 
+static void copy_text(char *out, size_t size, struct bytes text)
+{
+    (void)snprintf(out, size, "%.*s", (int)MIN(text.size, size), (const char *)text.data);
+}
+
+bool members_is_proven_return(const struct invocation *in)
+{
+    const struct options *options = in->clients->options;
+    struct change_request join = {.kind = CHANGE_JOIN};
+    struct configured_member *member = &join.member;
+    unsigned at = 5;
+    int64_t weight, instances = 0;
+
+    if (strcmp(in->command->name, "rf.join") != 0 || options->secret_size == 0) {
+        return false;
+    }
+    struct bytes count = parse_option(in, &at, "instances");
+    struct bytes proof = parse_option(in, &at, "proof");
+    if (in->argc != at + 1 || !bytes_equal_nocase(in->argv[at], "follow") ||
+        !bytes_to_i64(in->argv[4], &weight) ||
+        (count.size > 0 && !bytes_to_i64(count, &instances))) {
+        return false;
+    }
+    /* run_rf_join validates the arguments, and verifies the proof for them again. */
+    copy_text(member->ring.name, sizeof(member->ring.name), in->argv[1]);
+    copy_text(member->address, sizeof(member->address), in->argv[2]);
+    copy_text(member->ring.rack, sizeof(member->ring.rack), in->argv[3]);
+    member->ring.weight = (unsigned)weight;
+    join.instances = (uint8_t)instances;
+    return secret_verify_join(options, &join, proof);
+}
+
 enum run run_rf_join(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_JOIN};
@@ -389,7 +422,8 @@ enum run run_rf_join(struct invocation *in)
         return RUN_REPLIED;
     }
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
-    if (!plan_only && proof.data != NULL && version.data == NULL) {
+    bool follows = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "follow");
+    if (!plan_only && !follows && proof.data != NULL && version.data == NULL) {
         version = BYTES_LITERAL("1.0"); /* It is the only version that does not name itself. */
     }
     if (version.data != NULL && reply_if_error(in, &request, version_problem(version))) {
@@ -412,7 +446,8 @@ enum run run_rf_join(struct invocation *in)
         return RUN_REPLIED;
     }
     request.capacity_bytes = (uint64_t)MAX(capacity_bytes, (int64_t)0);
-    return admit(in, &request, args_count, options);
+    return follows ? change(in, &request, args_count, reply_admission)
+                   : admit(in, &request, args_count, options);
 }
 
 static void reply_progress(struct reply *reply, const struct change_result *result)

@@ -26,6 +26,11 @@
  * command first stores the cluster's values as CONFIG SET does, and must be repeated after that
  * reply. */
 enum run run_rf_join(struct invocation *in);
+/* Return true if a request is `RF.JOIN name address rack weight [INSTANCES count] PROOF proof
+ * FOLLOW`, and proves that its sender knows the cluster's secret. It needs no login then, because a
+ * member that has lost its data has lost the users too. It changes nothing, and gets the
+ * configuration only if that already has this member. */
+bool members_is_proven_return(const struct invocation *in);
 /* RF.LEAVE name [FORCE]: make a node hand off its partitions and leave. FORCE allows fewer than N
  * members to remain. */
 enum run run_rf_leave(struct invocation *in);

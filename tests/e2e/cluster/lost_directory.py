@@ -22,6 +22,7 @@ class Member(Node):
     def __init__(self, root, name):
         super().__init__(name, f"{root}/{name}.log")
         self.port, self.directory, self.secret = reserve_ports(), f"{root}/{name}", f"{root}/secret"
+        self.password = None
         self.client, self.peer = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.port + 1000}"
 
     def start(self, *words, has_secret=True):
@@ -45,9 +46,15 @@ class Member(Node):
         self.check_log()
         remove_data(self.directory)
 
+    def connect(self):
+        connection = Connection(self.port)
+        if self.password is not None:
+            connection.call("AUTH", "default", self.password)
+        return connection
+
     def info(self):
         self.check_alive()
-        with contextlib.suppress(OSError), Connection(self.port) as connection:
+        with contextlib.suppress(OSError), self.connect() as connection:
             return connection.info()
         return {}
 
@@ -56,7 +63,7 @@ class Member(Node):
         wait_until(lambda: wanted.items() <= self.info().items(), lambda: f"{self.name} is ready:\n{tail(self.log)}")
 
     def call(self, *command):
-        with Connection(self.port) as connection:
+        with self.connect() as connection:
             return served(connection, *command)
 
     def has_the_data(self, count):
@@ -147,6 +154,36 @@ def a_former_initial_member_rejoins_under_its_reused_name(a, b, c, d):
     b.has_the_data(4)
 
 
+def a_member_rejoins_without_the_password_that_a_command_has_set(a, b, c, d):
+    a.call("CONFIG", "SET", "requirepass", "new")
+    for member in a, b, c, d:
+        member.password = "new"
+    for words in ("server",), ("server", "--requirepass", "old"), ("join", a.client):
+        b.wipe()
+        b.start(*words)
+        b.has_the_data(4)
+    b.wipe()
+    b.start("server", "--node-name", "stranger")
+    b.refuses("NOAUTH")
+    check_equal(a.info()["members"], "4", "the number of members")
+    with Connection(a.port) as connection:
+        for proof in (), ("PROOF", ""), ("PROOF", "0" * 64):
+            reply = connection.call("RF.JOIN", "b", b.peer, "", "1", *proof, "FOLLOW")
+            check("NOAUTH" in str(reply), f"a request without the secret is refused: {reply}")
+
+
+def a_new_host_with_instances_stops_as_a_whole(a, b, c, d):
+    for member in a, c, d:
+        member.pause()
+    b.password = None
+    b.start("server", "--instances", "2", *NO_WAIT)
+    b.wait_ready(2)
+    for member in a, c, d:
+        member.resume()
+    b.wait_end(status=1)
+    check("knows this node as a member" in read_text(b.log), tail(b.log))
+
+
 def body():
     with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root:
         run([arguments().ringfort, "create-secret", f"{root}/secret"])
@@ -161,6 +198,8 @@ def body():
                     a_node_that_cannot_listen_creates_no_cluster,
                     the_command_of_a_replacement_stays_safe,
                     a_former_initial_member_rejoins_under_its_reused_name,
+                    a_member_rejoins_without_the_password_that_a_command_has_set,
+                    a_new_host_with_instances_stops_as_a_whole,
                 ],
                 *members,
             )
