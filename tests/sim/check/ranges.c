@@ -17,6 +17,11 @@ static const char MOVE[] =
     SCRIPT("if not p then redis.call('MSET', 'p', 0, 't0', 'v') return 1 end "
            "if redis.call('EXISTS', t) == 0 then return 0 end "
            "redis.call('RENAME', t, 't' .. redis.call('INCR', 'p')) return 1");
+/* The last database has at most one key that begins with `seat`. No key is read by name. */
+static const char SEAT[] =
+    "EVAL \"redis.call('SELECT', 15) local k = redis.call('KEYS', 'seat*') "
+    "if #k == 0 then redis.call('SET', 'seat' .. redis.call('TIME')[2], 1) "
+    "elseif #k == 1 then redis.call('DEL', k[1]) end return #k < 2 and 1 or 0\" 0";
 static const char *const SCANS[] = {
     SCRIPT("local k = redis.call('KEYS', 't*') " HAS_ONLY_T),
     /* The other scans would conflict by p alone. */
@@ -42,6 +47,7 @@ struct sim_ranges {
     struct range_client clients[CLIENTS_COUNT];
     const char *suspect; /* A script that has returned 0 during the plain flush in flight. */
     bool is_half_flushed;
+    bool has_seats; /* The clients send only SEAT. */
 };
 
 static const char FLUSH[] = "FLUSHDB";
@@ -88,6 +94,8 @@ static void run_step(struct sim *sim, struct sim_event *event)
         client->connection = net_connect(
             sim, RANGES_FIRST_CLIENT + index,
             (unsigned)prng_below(&ranges->prng, sim->swarm.shape.nodes), LISTENER_STANDALONE);
+    } else if (ranges->has_seats) {
+        send_line(sim, client, SEAT);
     } else if (index == 0 && prng_chance(&ranges->prng, 3)) {
         send_line(sim, client, FLUSH);
     } else if (index == CLIENTS_COUNT - 1 || prng_chance(&ranges->prng, 4)) {
@@ -176,6 +184,8 @@ void ranges_begin(struct sim *sim)
         return;
     }
     struct sim_ranges *ranges = sim->ranges = mem_alloc_zero(1, sizeof(*ranges));
+    ranges->has_seats =
+        prng_chance(&prng, 2) && sim->swarm.database != 15 && sim->swarm.quorum_database != 15;
     ranges->prng = prng;
     arena_init(&ranges->arena, 1024);
     for (unsigned i = 0; i < CLIENTS_COUNT; i++) {

@@ -3,7 +3,7 @@
  * The database is empty, or has the counter p and one key, whose name is t and the value of p. Each
  * script keeps that true, so a script that sees anything else was not isolated. The clients move
  * the key, create both keys, compare p with KEYS, SCAN and DBSIZE, and flush in a script. The first
- * one also sends plain flushes. */
+ * one also sends plain flushes. In half of the runs, they compete for a single seat instead. */
 #pragma once
 
 #include "base/bytes.h"
