@@ -152,9 +152,10 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, struct txn_accesses 
  * the SET, and k ends as 0. */
 static struct rank rank_of_write(struct env *env, const struct txn_access *access)
 {
-    struct rank rank = access->blind || MUTANT(txn_fresh_rank)
-                           ? (struct rank){hlc_next(env, 0), {env->options.actor, 1}, 0}
-                           : rank_max(access->read.rank, settling_horizon_rank(env));
+    struct rank rank =
+        access->blind || MUTANT(txn_fresh_rank)
+            ? (struct rank){hlc_next(env, access->read.rank.timestamp), {env->options.actor, 1}, 0}
+            : rank_max(access->read.rank, settling_horizon_rank(env));
 
     rank.revision++;
     if (!access->blind && !MUTANT(txn_fresh_rank)) {
