@@ -277,6 +277,7 @@ static void probe(struct fuzz_node *node, const struct probed *probed, struct bu
     struct buf commands;
 
     buf_init(&commands, SIZE_MAX);
+    fuzz_client_open(node, PROBE, LISTENER_STANDALONE);
     for (unsigned i = 0; i < probed->count; i++) {
         struct key_parts parts;
         ASSERT(key_decode(probed->keys[i], &parts) == OK);
@@ -286,11 +287,12 @@ static void probe(struct fuzz_node *node, const struct probed *probed, struct bu
             const char *name = probed->is_collection[i] ? COLLECTION_READS[j] : READS[j];
             bool may_change = probed->dots_may_change[i] && strcmp(name, "RF.GET") == 0;
             put_command(&commands, may_change ? "GET" : name, parts.user);
+            /* A pipeline could have to back off from a lock, and no time may pass here. */
+            fuzz_client_bytes(node, PROBE, buf_bytes(&commands));
+            fuzz_node_settle(node);
+            buf_clear(&commands);
         }
     }
-    fuzz_client_open(node, PROBE, LISTENER_STANDALONE);
-    fuzz_client_bytes(node, PROBE, buf_bytes(&commands));
-    fuzz_node_settle(node);
     buf_put_bytes(replies, buf_bytes(&node->clients[PROBE].out));
     ASSERT(replies_count(buf_bytes(replies)) ==
            (int64_t)(probed->count * (1 + ARRAY_COUNT(READS))));
