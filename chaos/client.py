@@ -183,7 +183,7 @@ class Session:
         """Replace the `command` or the `reply` that the report shows for the last request."""
         self.operations[-1] = self.operations[-1]._replace(**{name: text_of(text) for name, text in texts.items()})
 
-    def span(self):
+    def span(self) -> tuple[int, int]:
         """Return the times at which the last request was sent and answered."""
         return self.rows[-1][:2]
 

@@ -68,7 +68,7 @@ class History:
 
     def revived(self) -> Iterator[Problem]:
         """Yield a Problem for the first read of each value that cannot be there."""
-        reported = set()
+        reported: set[str] = set()
         for read in self.reads:
             for value in sorted(read.values - reported):
                 if problem := self.objection_to(value, read):
@@ -83,7 +83,7 @@ class History:
             return None
         # RENAME can bring a value to a key again. A context or a read then does not tell which of them it has seen.
         ends = [self.end_of(source, read, is_only=len(sources) == 1) for source in sources]
-        return ends[-1].about(f"shows {value} again,", read.invoked) if all(ends) else None
+        return ends[-1].about(f"shows {value} again,", read.invoked) if all(ends) and ends[-1] else None
 
     def end_of(self, source: Write, read: Read, is_only: bool) -> Stale | None:
         """Describe what must have removed the value of `source` before `read`, or return None."""

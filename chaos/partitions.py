@@ -29,7 +29,7 @@ def keys_of(prefix: str, count: int) -> tuple[str, ...]:
 
 def write_each(link: Link, keys: list[str]) -> dict[str, str]:
     """Write the keys. Return the error of each write that was not acknowledged."""
-    errors = {}
+    errors: dict[str, str] = {}
     for at in range(0, len(keys), BATCH):
         batch = keys[at : at + BATCH]
         try:

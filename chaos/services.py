@@ -6,6 +6,7 @@ A script selects them with `workload`, by their names in workload.py.
 import collections
 import hashlib
 import math
+from typing import Any
 
 from chaos.client import OK, UNCERTAIN
 from chaos.collection_load import BLOCK_S, CollectionClient
@@ -16,13 +17,13 @@ from chaos.records import Counter, Sequence
 class Workload:
     """A set of clients with their checks."""
 
-    clients = ()
+    clients: list[Any] | tuple[()] = ()
     finding = None  # The Finding about the workload's data.
     recovery = None  # The Finding that gets the aftereffects() which do not end.
     needs_transactions = True  # In the database of the tool's other keys.
     may_get_errors = False  # Even at a node without a fault.
     options = {}  # Those that the nodes need.
-    database_numbers = ()  # The further databases that have its keys.
+    database_numbers: tuple[int, ...] = ()  # The further databases that have its keys.
 
     def prepare(self, write):
         """Pass the first data to write(commands), which may repeat them. The clients have not started."""

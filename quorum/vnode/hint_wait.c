@@ -19,7 +19,8 @@ bool hint_wait_is_running(const struct vnodes *vnodes, uint16_t partition)
     }
     return ended != env->replicas[partition].epoch && env->replicas[partition].self >= 0 &&
            env_feature_level(env) >= FEATURE_LEVEL_3_0 &&
-           !(ended == NO_EPOCH ? MUTANT(no_hint_wait_after_loss) : MUTANT(no_hint_wait_after_move));
+           (ended != NO_EPOCH || !MUTANT(no_hint_wait_after_loss)) &&
+           (ended == NO_EPOCH || !MUTANT(no_hint_wait_after_move));
 }
 
 bool hint_wait_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition)

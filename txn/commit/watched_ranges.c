@@ -185,7 +185,7 @@ static void grant(void *context, const struct lock_waiter *waiter)
     if (watched == NULL) {
         return;
     }
-    for (uint8_t database = 0; database < QUORUM_DATABASES; database++) {
+    for (uint8_t database = 0; database < (uint8_t)QUORUM_DATABASES; database++) {
         const struct lock_filter filter = {
             .database = database, .position_end = (uint64_t)SLOTS_COUNT << 32, .modes = LOCK_WRITE};
         const struct lock_holder *rival =

@@ -154,7 +154,7 @@ TEST(concurrent_changes_all_succeed_without_faults)
 
         world_init(&world, NODES_COUNT, seed);
         create_users(&world, 10000, 1);
-        ck_assert_int_gt(world.users_count, 2 * NODES_COUNT);
+        ck_assert_int_gt(world.users_count, 2LL * NODES_COUNT);
         ck_assert_int_eq(check_users(&world), world.users_count);
         cluster_release(&world.cluster);
     }
@@ -192,7 +192,7 @@ TEST(only_the_minority_of_a_large_idle_cluster_stops)
 
     world_init(&world, LARGE_COUNT, 1);
     ck_assert(starts_with(cluster_call(cluster, 0, 0, "ACL SETUSER app on >a"), "OK"));
-    cluster_run(cluster, 2 * BOUND_MS * NS_PER_MS);
+    cluster_run(cluster, 2ULL * BOUND_MS * NS_PER_MS);
     world.minority_count = MINORITY_COUNT;
     cluster_run(cluster, BOUND_MS / 2 * NS_PER_MS);
     for (unsigned i = 0; i < LARGE_COUNT; i++) {
