@@ -49,7 +49,7 @@ static bool is_same(enum probe probe, const redisReply *reply, struct reader *nu
 {
     const struct bytes text = redis_reply_bytes(reply);
 
-    if (reply->type == REDIS_REPLY_ERROR) {
+    if (reply->type == REDIS_REPLY_ERROR || reply->type == REDIS_REPLY_NIL) {
         return false;
     }
     if (probe == PROBE_STRING) {
@@ -136,7 +136,9 @@ static const char *command_of(enum probe probe, enum value_type type)
 static bool ask(struct survey *survey, const struct value *value, uint64_t size)
 {
     const struct rdb_record *record = &value->records[value->count - 1];
-    enum probe probe = survey->depth == SURVEY_EXACT ? PROBE_PAYLOAD : probe_of(value);
+    bool is_exact = survey->depth == SURVEY_EXACT;
+    /* DUMP refuses siblings. An exact comparison then requires that GET shows the newest. */
+    enum probe probe = is_exact && value->count == 1 ? PROBE_PAYLOAD : probe_of(value);
     const struct bytes argv[] = {bytes_of(command_of(probe, record->type)), record->key};
     struct buf *note = &survey->note;
 
@@ -145,7 +147,7 @@ static bool ask(struct survey *survey, const struct value *value, uint64_t size)
     buf_put_u8(note, (uint8_t)probe);
     buf_put_varint(note, size);
     frame_put_field(note, record->key);
-    for (uint32_t i = 0; i < value->count; i++) {
+    for (uint32_t i = is_exact ? value->count - 1 : 0; i < value->count; i++) {
         const struct bytes body = value->records[i].body;
         buf_put_be64(note, probe == PROBE_STRING          ? hash_xxh3(body)
                            : probe == PROBE_PAYLOAD       ? digest_of_record(record)
