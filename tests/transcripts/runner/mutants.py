@@ -16,6 +16,10 @@ import sys
 
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
+    "floor_not_inherited": "a_plain_write_removes_an_older_causal_value_that_it_has_not_seen",
+    "causal_write_trusts_clock": "a_causal_write_outranks_an_acknowledged_plain_write",
+    "expiry_removes_siblings": "a_replica_that_missed_a_persist_keeps_the_value",
+    "mark_outlives_value": "a_ttl_change_keeps_contexts_valid_at_quorum",
     "one_sibling_copied": "no_command_drops_a_sibling",
     "read_siblings_deleted": "no_command_drops_a_sibling",
     "log_hold_ignored": "a_cursor_holds_the_log",
