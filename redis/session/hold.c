@@ -18,15 +18,23 @@ struct hold {
     struct timer retry; /* Set while a command waits for startup. */
     bool draining;
     uint64_t drain_started_ns;
+    struct timer drain_end;
 };
 
-/* A session that still has to wait blocks again. */
+static bool has_drained(const struct clients *clients)
+{
+    return clients->hold->draining && clients->now.ns >= clients->hold->drain_started_ns + DRAIN_NS;
+}
+
+/* A session that still has to wait blocks again. A stopping node waits for a client that reads
+ * slowly only until DRAIN_NS. */
 static void wake_sessions(struct clients *clients)
 {
     LIST_FOR (item, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
+        bool may_send = session->backlog.unread_bytes == 0 || has_drained(clients);
         if (session->block == BLOCK_PAUSE || session->block == BLOCK_START ||
-            key_order_first_runnable(session) != NULL) {
+            key_order_first_runnable(session) != NULL || (may_send && calls_are_held(session))) {
             session_enqueue(session, SESSIONS_READY);
         }
     }
@@ -49,7 +57,8 @@ struct hold *hold_new(struct clients *clients)
     struct hold *hold = mem_alloc(sizeof(*hold));
 
     *hold = (struct hold){.pause_end = {.fire = on_pause_end, .context = clients},
-                          .retry = {.fire = on_retry, .context = clients}};
+                          .retry = {.fire = on_retry, .context = clients},
+                          .drain_end = {.fire = on_retry, .context = clients}};
     return hold;
 }
 
@@ -78,18 +87,21 @@ void hold_unpause(struct clients *clients)
     }
 }
 
+bool hold_pauses(const struct clients *clients, bool writes)
+{
+    return clients->hold->pause_until_ns != 0 && (clients->hold->pause_all || writes);
+}
+
 bool hold_is_paused(const struct clients *clients, const struct command *command)
 {
-    const struct hold *hold = clients->hold;
-
-    if (hold->pause_until_ns == 0 || command->traits.admission.no_pause) {
+    if (clients->hold->pause_until_ns == 0 || command->traits.admission.no_pause) {
         return false;
     }
     /* Scripts and PFCOUNT can change their keys without the flag "write". Only the executing node
      * reads a script's own flags, so every script that could write waits. */
     bool may_write = command->key_flags != NULL && strstr(command->key_flags, "RW") != NULL;
-    return hold->pause_all || may_write || command->traits.access.publishes ||
-           strstr(command->flags, "write") != NULL;
+    return hold_pauses(clients, may_write || command->traits.access.publishes ||
+                                    strstr(command->flags, "write") != NULL);
 }
 
 /* ---- Startup and shutdown ---- */
@@ -112,6 +124,7 @@ void hold_drain(struct clients *clients, bool finish)
     }
     hold->draining = true;
     hold->drain_started_ns = clients->now.ns;
+    timer_set(clients->timers, &hold->drain_end, clients->now.ns + DRAIN_NS);
     hold->pause_until_ns = 0;
     wake_sessions(clients);
 }
@@ -137,8 +150,7 @@ static bool may_access_data(const struct invocation *in, const struct cluster_vi
         return view->serving;
     }
     return in->session->nested != NULL ||
-           (arrived_before_drain(in->session, in->call) &&
-            clients->now.ns < clients->hold->drain_started_ns + DRAIN_NS);
+           (arrived_before_drain(in->session, in->call) && !has_drained(clients));
 }
 
 static bool refuse(struct invocation *in, const struct cluster_view *view)

@@ -31,6 +31,8 @@ void hold_free(struct clients *clients);
 void hold_pause(struct clients *clients, uint64_t until_ns, bool all);
 /* End the pause, if there is one, and make the paused sessions ready. */
 void hold_unpause(struct clients *clients);
+/* Return true if a pause in effect applies to work that `writes` or publishes, or does neither. */
+bool hold_pauses(const struct clients *clients, bool writes);
 /* Return true if a pause in effect applies to `command`. */
 bool hold_is_paused(const struct clients *clients, const struct command *command);
 

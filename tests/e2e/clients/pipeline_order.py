@@ -49,6 +49,17 @@ def a_client_that_closes_loses_no_postponed_command(cluster):
         check_equal(connection.call("LRANGE", "left", 0, -1), [b"%d" % i for i in range(6)], "the list")
 
 
+def a_client_that_does_not_read_fails_no_shutdown(cluster):
+    node = cluster[4]
+    with node.connect(60) as stuck, node.connect(60) as other:
+        check_equal(other.call("SET", "larger", b"v" * 1_000_000), "OK", "SET")
+        stuck.send(encode("SET", "begun", 1) + encode("GET", "larger") * 40 + encode("SET", "ended", 1))
+        wait_until(lambda: other.call("GET", "begun") == b"1", "the start of the pipeline")
+        node.terminate()  # This checks the exit status.
+    node.start()
+    cluster.wait_all_live()
+
+
 def only_the_keys_without_a_quorum_fail(cluster):
     with cluster[0].connect(60) as connection:
         connection.pipeline([("SET", key, "old") for key in KEYS])
@@ -76,6 +87,7 @@ def body():
                 a_reader_never_sees_the_second_write_without_the_first,
                 large_replies_keep_the_order,
                 a_client_that_closes_loses_no_postponed_command,
+                a_client_that_does_not_read_fails_no_shutdown,
                 only_the_keys_without_a_quorum_fail,
             ],
             cluster,
