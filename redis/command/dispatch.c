@@ -426,7 +426,7 @@ static bool resolve_consistency(struct invocation *in)
     if (!consistency_resolve(in->session, &in->consistency, &call->consistency, &in->reply)) {
         return false;
     }
-    call->consistency.waited_ms = (uint32_t)((in->clients->now.ns - call->arrived_ns) / NS_PER_MS);
+    call_count_wait(call);
     return true;
 }
 

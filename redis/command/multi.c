@@ -391,6 +391,7 @@ static struct transact *build(struct invocation *in, const struct consistency_op
     struct cursor cursor = cursor_of(in);
 
     in->call->consistency = *consistency;
+    call_count_wait(in->call);
     if (adds_data) {
         maxmemory_on_start(in->call);
     }

@@ -212,6 +212,20 @@ void call_set_exclusive(struct call *call)
     call->exclusive = call->session->calls.exclusive = true;
 }
 
+/* The rest of a backlog waits in the socket, and looks new when it is read. It has waited through
+ * the timeout of an earlier call all the same. */
+void call_count_wait(struct call *call)
+{
+    const struct session *session = call->session;
+    uint64_t now_ns = call->clients->now.ns;
+    uint64_t since_ns = call->arrived_ns;
+
+    if (session->input.behind_ns != 0 && now_ns < session->calls.lacks_quorum_until_ns) {
+        since_ns = MIN(since_ns, session->input.behind_ns);
+    }
+    call->consistency.waited_ms = (uint32_t)((now_ns - since_ns) / NS_PER_MS);
+}
+
 bool call_is_oldest(const struct call *call)
 {
     return call->session->calls.list.next == &call->link;
@@ -305,9 +319,7 @@ static bool holds_large_reply(struct session *session)
 static void on_room(struct call *call)
 {
     if (call->session != NULL) {
-        /* Without this, each queued fetch would wait a full timeout for silent replicas in turn. */
-        call->consistency.waited_ms =
-            (uint32_t)((call->clients->now.ns - call->arrived_ns) / NS_PER_MS);
+        call_count_wait(call);
         call->on_fetch(call);
     } else {
         call_finish(call);
@@ -373,14 +385,6 @@ bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct ca
     call->awaits_turn = true;
     call->on_wake = on_wake;
     return true;
-}
-
-bool calls_are_held(const struct session *session)
-{
-    const struct session_calls *calls = &session->calls;
-
-    return calls->held_bytes > 0 ||
-           (calls->count > 0 && CONTAINER_OF(calls->list.next, struct call, link)->awaits_turn);
 }
 
 /* Send the replies of the oldest calls, up to the first call that has not finished. */
@@ -468,6 +472,10 @@ void call_finish(struct call *call)
     }
     struct session_calls *calls = &session->calls;
     calls->finished_ns = call->clients->now.ns;
+    if (call->timed_out) {
+        calls->lacks_quorum_until_ns =
+            calls->finished_ns + call->clients->options->request_timeout_ms * NS_PER_MS;
+    }
     calls->exclusive = calls->exclusive && !call->exclusive;
     calls->held_bytes += call->reply.size + call->shared_reply.size;
     calls->typical_bytes -= calls->typical_bytes / TYPICAL_DECAY;

@@ -14,6 +14,7 @@
 #include "redis/session/env.h"
 #include "redis/session/features.h"
 #include "redis/session/key_order.h"
+#include "redis/session/session.h"
 #include "redis/session/timing.h"
 
 #define ERROR_NO_MEMORY                                                                            \
@@ -106,6 +107,9 @@ void *call_set_state(struct call *call, void *state, void (*on_free)(struct call
 void call_set_exclusive(struct call *call);
 /* Return true if no older call of the session is unanswered. The session must be open. */
 bool call_is_oldest(const struct call *call);
+/* Set consistency.waited_ms of a call that has a session. Without it, each command of a pipeline
+ * would wait a full timeout for silent replicas in turn. */
+void call_count_wait(struct call *call);
 /* Return a writer for the call's reply. The caller must write the whole reply before it starts an
  * operation or sends anything else, because the buffer may be shared. */
 struct reply call_reply(struct call *call);
@@ -134,7 +138,14 @@ bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct ca
  * keeps until it finishes or awaits a turn again. If its client leaves first, the call ends. */
 void call_await_fetch(struct call *call, uint64_t size, void (*on_fetch)(struct call *));
 /* Return true if a reply or a call may be waiting for the client to read. */
-bool calls_are_held(const struct session *session);
+static inline bool calls_are_held(const struct session *session)
+{
+    const struct session_calls *calls = &session->calls;
+
+    return calls->held_bytes > 0 ||
+           (calls->count > 0 && CONTAINER_OF(calls->list.next, struct call, link)->awaits_turn);
+}
+
 /* Send the large replies that have waited for the client to read, as far as it has. */
 void calls_send_held(struct session *session);
 /* Pass a change of session->cutoff and session->departure on to the calls. No call ends meanwhile.

@@ -79,11 +79,12 @@ struct session_backlog {
 struct session_calls {
     struct list list; /* Oldest first, which is the order of replies. */
     uint32_t count;
-    bool exclusive;         /* An exclusive call is in flight. */
-    uint64_t request_bytes; /* The sum of call->request_bytes. */
-    uint64_t held_bytes;    /* Complete replies that wait for an older call. */
-    uint64_t typical_bytes; /* A decaying maximum of value sizes. */
-    uint64_t finished_ns;   /* When a call last finished. */
+    bool exclusive;                 /* An exclusive call is in flight. */
+    uint64_t request_bytes;         /* The sum of call->request_bytes. */
+    uint64_t held_bytes;            /* Complete replies that wait for an older call. */
+    uint64_t typical_bytes;         /* A decaying maximum of value sizes. */
+    uint64_t finished_ns;           /* When a call last finished. */
+    uint64_t lacks_quorum_until_ns; /* One timeout after a call last found no quorum in time. */
 };
 
 /* How the client has left, written by lifecycle.c. */

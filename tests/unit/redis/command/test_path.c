@@ -1,4 +1,5 @@
 /* tests/unit/redis/command/test_path.c - the path of each command, and the order of pipelines. */
+#include "base/time_units.h"
 #include "redis/command/table.h"
 #include "tests/lib/fakes/clients_fake.h"
 
@@ -175,7 +176,59 @@ TEST(a_message_is_published_after_the_earlier_writes)
 }
 END_TEST
 
-UNIT_MAIN(only_reads_of_one_key_and_plain_sets_bypass_transactions,
+/* Near maxmemory, a write waits for those in flight. A postponed one may wait for ever. */
+TEST(a_postponed_write_is_not_in_flight)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    const uint64_t *running_bytes = &fake->clients->maxmemory.running_bytes[0];
+
+    fake->options.maxmemory = 1 << 20;
+    fake->later = true;
+    fake_send(fake, 1, "APPEND k v\r\n");
+    ck_assert_uint_eq(*running_bytes, 12);
+    clients_on_blocked(fake->clients, fake->now, 1, 5000);
+    fake->txn_outcome = OUTCOME_POSTPONED;
+    fake_answer(fake, 0);
+    ck_assert_uint_eq(*running_bytes, 0);
+    fake->txn_outcome = OUTCOME_DONE;
+    clients_on_blocked(fake->clients, fake->now, 1, 0);
+    fake->now.ns += 1 * NS_PER_MS;
+    timers_run(fake->clients->timers, fake->now);
+    ck_assert_uint_eq(*running_bytes, 12);
+    fake_answer(fake, 0);
+    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+    ck_assert_uint_eq(*running_bytes, 0);
+    fake_free(fake);
+}
+END_TEST
+
+/* The second read of input has waited in the socket. That counts only behind a missing quorum. */
+TEST(a_backlog_waits_once_for_a_quorum)
+{
+    for (unsigned has_failed = 0; has_failed < 2; has_failed++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+        fake->options.client_pipeline_max = 1;
+        fake->later = true;
+        fake_send(fake, 1, "INCR a\r\nINCR b\r\nINCR");
+        ck_assert(fake->of[1].paused);
+        fake->now.ns += 1000 * NS_PER_MS;
+        timers_run(fake->clients->timers, fake->now);
+        fake->txn_outcome = has_failed ? OUTCOME_NO_QUORUM : OUTCOME_DONE;
+        fake_answer_all(fake);
+        fake_send(fake, 1, " c\r\n");
+        ck_assert_uint_eq(fake->last_txn.waited_ms, has_failed ? 1000 : 0);
+        fake_answer_all(fake);
+        fake_send(fake, 1, "INCR d\r\n"); /* The node has caught up. */
+        ck_assert_uint_eq(fake->last_txn.waited_ms, 0);
+        fake_answer_all(fake);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+UNIT_MAIN(a_postponed_write_is_not_in_flight, a_backlog_waits_once_for_a_quorum,
+          only_reads_of_one_key_and_plain_sets_bypass_transactions,
           the_path_of_a_request_depends_on_its_arguments_and_its_database,
           commands_wait_only_where_the_order_requires_it, a_deferred_command_keeps_its_database,
           a_message_is_published_after_the_earlier_writes)
