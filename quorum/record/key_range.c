@@ -20,7 +20,7 @@ uint16_t key_range_databases_of(struct bytes key)
     if (!key_has_slot(key) || key_is_internal(key)) {
         return 0;
     }
-    return key_database(key) < QUORUM_DATABASES ? (uint16_t)(1U << key_database(key)) : UINT16_MAX;
+    return (uint16_t)(key_database(key) < QUORUM_DATABASES ? 1U << key_database(key) : UINT16_MAX);
 }
 
 struct bytes key_range_prefix(const struct key_range *range)
