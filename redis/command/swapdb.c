@@ -50,6 +50,7 @@ static struct pair *read_pairs(struct data_call *call, const uint8_t databases[2
     for (size_t i = 0; i < 2 * *count; i++) {
         struct data_key *key = &pairs[i / 2].keys[i % 2];
         *key = data_get_in(call, databases[i % 2], names[i / 2], 0);
+        data_refuse_siblings(call, key);
         /* A write can reuse the memory of the value that it replaces. */
         key->value.bytes = arena_copy_bytes(data_arena(call), key->value.bytes);
     }
