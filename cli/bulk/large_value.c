@@ -269,13 +269,9 @@ static void rename_key(struct value_writer *writer)
 {
     const struct rdb_record *record = writer->record;
     bool keeps = loader_existing(writer->loader) == EXISTING_KEPT;
-    const struct bytes argv[] = {bytes_of(keeps ? "RENAMENX" : "RENAME"), record->key,
-                                 writer->name};
-    struct loader_batch batch;
+    redisReply *reply =
+        loader_rename(writer->loader, (unsigned)record->database, record->key, writer->name, keeps);
 
-    loader_batch_init(&batch);
-    loader_batch_add(&batch, argv, ARRAY_COUNT(argv));
-    redisReply *reply = loader_transact(writer->loader, (unsigned)record->database, &batch);
     if (reply != NULL && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0) {
         loader_keep_key(writer->loader, (unsigned)record->database, writer->name);
     } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
@@ -286,7 +282,6 @@ static void rename_key(struct value_writer *writer)
         fail(writer, reply->str);
     }
     freeReplyObject(reply);
-    loader_batch_release(&batch);
 }
 
 struct bytes large_value_temporary_name(struct bytes key, char out[LARGE_VALUE_NAME_SIZE])

@@ -872,6 +872,28 @@ redisReply *loader_transact(struct loader *loader, unsigned database,
     return call(loader, database, batch->count + 2, batch);
 }
 
+redisReply *loader_rename(struct loader *loader, unsigned database, struct bytes from,
+                          struct bytes to, bool keeps)
+{
+    const struct bytes unlink[] = {BYTES_LITERAL("UNLINK"), to};
+    const struct bytes rename[] = {bytes_of(keeps ? "RENAMENX" : "RENAME"), from, to};
+    struct loader_batch batch;
+
+    loader_batch_init(&batch);
+    if (!keeps) { /* RENAME itself does not replace a key that has siblings. */
+        loader_batch_add(&batch, unlink, ARRAY_COUNT(unlink));
+    }
+    loader_batch_add(&batch, rename, ARRAY_COUNT(rename));
+    redisReply *reply = loader_transact(loader, database, &batch);
+    loader_batch_release(&batch);
+    if (reply == NULL || reply->type != REDIS_REPLY_ARRAY || reply->elements == 0) {
+        return reply;
+    }
+    redisReply *last = reply->element[--reply->elements];
+    freeReplyObject(reply);
+    return last;
+}
+
 /* ---- Clocks ---- */
 
 int64_t loader_now_ms(const struct loader *loader)

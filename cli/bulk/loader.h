@@ -122,6 +122,10 @@ struct redisReply *loader_require(struct loader *loader, unsigned database,
  * if the outcome is unknown. */
 struct redisReply *loader_transact(struct loader *loader, unsigned database,
                                    const struct loader_batch *batch);
+/* Give the key `from` the name `to` with loader_transact, and return the reply of the renaming. An
+ * existing key `to` stays if `keeps` is set. Otherwise it is deleted, even if `from` is missing. */
+struct redisReply *loader_rename(struct loader *loader, unsigned database, struct bytes from,
+                                 struct bytes to, bool keeps);
 
 /* Return the Unix time in ms by the clock that is furthest behind: this machine's, the cluster's or
  * the source's. A key has expired only if it has by this time. */

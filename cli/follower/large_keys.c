@@ -133,22 +133,15 @@ static void delete(struct loader *loader, unsigned database, struct bytes name)
 static void rename_temporary(struct large_keys *large, const struct large_key *key)
 {
     struct loader *loader = large->options.loader;
-    const struct bytes argv[] = {BYTES_LITERAL("RENAME"),
-                                 bytes_of(large->options.work_list->temporary_key), key->name};
-    struct loader_batch batch;
+    redisReply *reply =
+        loader_rename(loader, key->database, bytes_of(large->options.work_list->temporary_key),
+                      key->name, false /* keeps */);
 
-    loader_batch_init(&batch);
-    loader_batch_add(&batch, argv, ARRAY_COUNT(argv));
-    redisReply *reply = loader_transact(loader, key->database, &batch);
-    if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
-        if (strcmp(reply->str, "ERR no such key") == 0) {
-            delete (loader, key->database, key->name);
-        } else {
-            loader_stop(loader, "RENAME failed: %s", reply->str);
-        }
+    if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+        strcmp(reply->str, "ERR no such key") != 0) {
+        loader_stop(loader, "RENAME failed: %s", reply->str);
     }
     freeReplyObject(reply);
-    loader_batch_release(&batch);
 }
 
 static bool append_part(void *context, struct bytes part)

@@ -136,6 +136,13 @@ def a_follower_keeps_siblings(source, target):
                 lambda: [value for value, _ in read_siblings(target[0].port, 0, "cart")] == expected,
                 f"the target has {expected}",
             )
+        # A large value is copied under another name, and then takes the place of the siblings.
+        write(source[0], ("RF.SET", "cart", "a"), ("RF.SET", "cart", "b"))
+        wait_until(lambda: len(read_siblings(target[0].port, 0, "cart")) == 2, "the target has both siblings")
+        write(source[0], ("SET", "cart", "L" * 6000000))
+        with target[0].connect() as client:
+            wait_until(lambda: served(client, "STRLEN", "cart") == 6000000, "the target has the large value")
+        write(source[0], ("DEL", "cart"))
         follower.finish()
     check_copy(target)
 
