@@ -90,7 +90,7 @@ static void client_abort(struct client *client, const char *why)
 /* The log counts the repetitions of this line, so it names no client. */
 static void log_stale_input(struct client_set *set)
 {
-    log_line(set->log, LOG_WARNING,
+    log_line(set->log, LOG_INFO,
              "a client connection was closed, because its commands had waited while this node was "
              "paused or starting, and could undo later writes");
 }
