@@ -171,10 +171,14 @@ static size_t arrays_size(const struct entry_part *part)
            (part->count - part->written_count) * sizeof(*part->reads);
 }
 
-/* Decode the items of a part. Return false if one is invalid. */
-static bool decode_items(struct env *env, const struct attempt_header *header,
+/* Decode the items of a part. Return false if one is invalid. Their records are prefetched in two
+ * passes, as in keyspace/prefetch.c, because the vote reads them all next. */
+static bool decode_items(const struct entries *entries, const struct attempt_header *header,
                          struct entry_part *part)
 {
+    struct env *env = entries->env;
+    const struct cache *cache = &entries->layer->store.cache;
+    uint64_t *hashes = ARENA_ARRAY(&env->step, uint64_t, part->count);
     struct attempt_item *written = ARENA_ARRAY(&env->step, struct attempt_item, part->count);
     const uint8_t **reads = ARENA_ARRAY(&env->step, const uint8_t *, part->count);
     int self = attempt_voter_index(header, env->options.self);
@@ -195,6 +199,11 @@ static bool decode_items(struct env *env, const struct attempt_header *header,
         }
         previous = it->index;
         part->written_count += it->writes;
+        hashes[i] = cache_hash(cache, it->key);
+        cache_prefetch_slot(cache, hashes[i]);
+    }
+    for (uint32_t i = 0; i < part->count; i++) {
+        cache_prefetch_entry(cache, hashes[i]);
     }
     part->items = mem_alloc(MAX(arrays_size(part), (size_t)1));
     part->reads = (struct entry_read *)(part->items + part->written_count);
@@ -220,7 +229,7 @@ struct entry_part *entry_part_decode(const struct entries *entries,
     struct entry_part *part = mem_alloc(sizeof(*part) + items.size);
     *part = (struct entry_part){.slot.write = write_part, .count = (uint32_t)count};
     part->encoded = (struct bytes){memcpy(part + 1, items.data, items.size), items.size};
-    if (!decode_items(entries->env, header, part)) {
+    if (!decode_items(entries, header, part)) {
         entry_part_free(part);
         return NULL;
     }
