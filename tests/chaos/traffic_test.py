@@ -97,6 +97,7 @@ def run_after(command, audit, failure=None, reply=b""):
     run = mock.Mock(audit=audit, failure=failure, traffic=counted((encode(*command), reply)))
     run.configure_mock(**{"chaos.nodes": nodes, "chaos.copies": None, "counters.has_counted.return_value": False})
     run.configure_mock(**{"chaos.phases": [], "chaos.began": 10, "chaos.cluster.is_users": False})
+    run.load.services = []
     return run
 
 

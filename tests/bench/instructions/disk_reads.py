@@ -13,7 +13,7 @@ from chaos.support.processes import run
 PAIRS, SIZE = 3, 1 << 20  # A pair is a string and a list, each of this size.
 SCANNED_SHARE_MAX = 0.25
 REPETITIONS = 5  # Background work only adds reads, so the lowest count is taken.
-KEYS, VALUE_SIZE, PIPELINE = 1000, 4096, 20  # Four times the cache.
+KEYS, VALUE_SIZE = 1000, 4096  # Four times the cache.
 READS_PER_SET_MAX = 2.2
 
 
@@ -61,9 +61,8 @@ def check_overwrites(binary):
         def write_all():
             """Return the reads per SET. A slow machine causes hedged queries, whose reads are left out."""
             before = total("records_read") - total("replica_reads")
-            for at in range(0, KEYS, PIPELINE):
-                replies = clients[0].pipeline([("SET", f"key:{i}", "v" * VALUE_SIZE) for i in range(at, at + PIPELINE)])
-                check_equal(replies, ["OK"] * PIPELINE, "SET")
+            for i in range(KEYS):  # A pipeline would be a transaction, whose voters all read.
+                check_equal(clients[0].call("SET", f"key:{i}", "v" * VALUE_SIZE), "OK", "SET")
             return (total("records_read") - total("replica_reads") - before) / KEYS + 1
 
         write_all()

@@ -285,7 +285,7 @@ def write_cases(cluster, part):
 
 
 def slowlog_blames_a_slow_disk(cluster, keys):
-    behind_a_write = (cluster[0], [("SET", "KEY", "v"), ("STRLEN", "KEY")], {"SET": "disk", "STRLEN": "queue"})
+    behind_a_write = (cluster[0], [("SET", "KEY", "v"), ("WATCH", "KEY")], {"SET": "disk", "WATCH": "queue"})
     check_blame(keys, lambda: stalled_disks(cluster), [*write_cases(cluster, "disk"), behind_a_write])
     wait_for(cluster[0], {'request_phase_seconds_total{phase="disk"}': lambda seconds: seconds > FAULT_S / 2})
 

@@ -109,11 +109,7 @@ def a_backup_is_restored(cluster, connection, directory):
 def its_export_is_imported(cluster, connection, directory):
     expected = read_keys(connection)
     served(connection, "FLUSHALL")
-    check_equal(
-        exit_of([cluster.binary, "export", "--from", directory, directory + ".rdb"], 200)[0],
-        3,
-        "an export with siblings",
-    )
+    run([cluster.binary, "export", "--from", directory, directory + ".rdb"], 200)
     run([cluster.binary, "import", "-p", str(cluster[0].port), directory + ".rdb"], 200)
     check_equal(read_keys(connection), expected, "the imported data")
 

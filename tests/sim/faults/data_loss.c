@@ -189,7 +189,6 @@ void data_loss_check(struct sim *sim, unsigned index)
         return;
     }
     bool rebuilding = core->durability.rebuilding;
-    uint32_t epoch = keyspace_store_epoch(core->env.keyspace, (uint16_t)index);
     if (rebuilding && !node->damaged) {
         sim_fail(sim, CHECK_DATA_LOSS, "%s reports data loss although its disk is intact: %s",
                  node->name, core->durability.reason);
@@ -201,7 +200,8 @@ void data_loss_check(struct sim *sim, unsigned index)
     /* The node may learn only later which partitions it holds, if its configuration was lost
      * too. */
     if (!node->damaged || rebuilding || core->env.state != NODE_SERVING ||
-        epoch <= node->damaged_epoch || core->identity.phase != PHASE_SERVING ||
+        core->identity.phase != PHASE_SERVING ||
+        keyspace_store_epoch(core->env.keyspace, (uint16_t)index) <= node->damaged_epoch ||
         keyspace_has_lost_data(core->env.keyspace)) {
         node->rebuilt_sequence = 0;
         return;

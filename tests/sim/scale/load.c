@@ -181,7 +181,7 @@ static void contend(struct load *load)
     struct cluster *cluster = load->cluster;
     char write[64];
 
-    (void)snprintf(write, sizeof(write), "set {%u}hot N\nquit\n", load->keys[LOAD_OBSERVED]);
+    (void)snprintf(write, sizeof(write), "set {%u}hot N\n", load->keys[LOAD_OBSERVED]);
     if (load->ticks % CYCLE_TICKS == 1) {
         send_commands(load, LOAD_OBSERVED,
                       cluster_connect(cluster, LOAD_OBSERVED, LISTENER_STANDALONE),
@@ -189,8 +189,11 @@ static void contend(struct load *load)
     }
     load->delay_ns = 2 * WRITE_MS * NS_PER_MS;
     for (unsigned ms = 0; ms < LOAD_TICK_MS; ms += WRITE_MS) {
-        send_commands(load, RIVAL, cluster_connect(cluster, RIVAL, LISTENER_STANDALONE), write);
+        /* Only a command that is alone on its connection is a plain write. */
+        uint64_t id = cluster_connect(cluster, RIVAL, LISTENER_STANDALONE);
+        send_commands(load, RIVAL, id, write);
         cluster_run(cluster, WRITE_MS * NS_PER_MS);
+        cluster_disconnect(cluster, RIVAL, id);
     }
     load->delay_ns = 0;
 }

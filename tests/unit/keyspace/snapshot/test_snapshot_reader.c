@@ -551,7 +551,7 @@ TEST(only_a_joining_replica_counts_without_the_value_that_its_locked_write_keeps
                                         .version = {.timestamp = 2,
                                                     .expiry_ms = INT64_MAX,
                                                     .kind = VERSION_VALUE,
-                                                    .flags = VERSION_SEPARATE,
+                                                    .flags = VERSION_SEPARATE | VERSION_HAS_ORIGIN,
                                                     .payload_absent = true}};
     struct buf record = arena_buf(&cluster->arena, 256);
     struct backup backup;
