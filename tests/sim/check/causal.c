@@ -9,8 +9,6 @@
 #include "tests/sim/faults/forge.h"
 #include "tests/sim/sim.h"
 
-enum { NAMED_MIN = 32 /* Number of dots that always fit in a context. */ };
-
 static const uint32_t NONE = UINT32_MAX;
 
 void causal_init(struct causal *causal)
@@ -195,11 +193,7 @@ static void note_named(struct sim *sim, struct causal_read *read, const struct r
         }
     }
     if (read->named.count < read->shown.count) {
-        sim_mark(sim, MARK_CONTEXT_FULL);
-        if (count < NAMED_MIN) {
-            sim_fail(sim, CHECK_CAUSAL, "a context with only %u dots omits a returned sibling",
-                     count);
-        }
+        sim_fail(sim, CHECK_CAUSAL, "a context with %u dots omits a returned sibling", count);
     }
 }
 
