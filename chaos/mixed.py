@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from chaos.client import OK, REFUSED, Link, operation_of, outcome_of
+from chaos.client import OK, REFUSED, Link, Session, operation_of, outcome_of
 from chaos.collection_load import CollectionClient
 from chaos.counters import read_info
 from chaos.finding import Finding
@@ -85,6 +85,8 @@ def ttl_ns_of(value: str | None) -> float:
 
 class MixedClient(CollectionClient):
     """Sends each request to a random member. Half of them concern the same key as the request before."""
+
+    session: Session
 
     pace_s = 0.03
 

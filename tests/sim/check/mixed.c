@@ -270,9 +270,11 @@ uint32_t mixed_shown_count(const struct sim *sim, const struct command *command)
 
 /* -- The check. */
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): `op` is the name that the loop declares. */
 #define FOR_OPS(op, sim)                                                                           \
     for (const struct mixed_op *op = (sim)->workload.mixed.ops;                                    \
          op < (sim)->workload.mixed.ops + (sim)->workload.mixed.count; op++)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 static bool is_plain_write_of(const struct sim *sim, const struct mixed_op *op, unsigned key)
 {

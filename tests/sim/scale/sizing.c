@@ -259,6 +259,8 @@ static void start(struct sizing *sizing, unsigned index)
                    address);
     /* With the default, the table of requests would be most of a node's memory. */
     options->requests_max = index == LOAD_OBSERVED ? requests_max : 1000;
+    /* A node that reaches too few members cannot confirm its users, and would stop serving. */
+    options->users_max_stale_ms = sizing->reaches_all[index] ? OPTIONS_USERS_STALE_AUTO : 0;
     cluster_start(&sizing->cluster, index);
     options->requests_max = requests_max;
 }
