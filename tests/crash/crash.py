@@ -15,7 +15,7 @@ import tempfile
 from chaos.support.checks import Failed, check, count
 from tests.crash import cuts, faults, fills
 from tests.crash.campaign import Campaign, Record
-from tests.crash.rig import DELETE_SHARE, Broken, Rig
+from tests.crash.rig import DELETE_SHARE, PIPELINES, Broken, Rig
 from tests.support.cases import main
 
 IN_MEMORY = "/dev/shm"
@@ -56,8 +56,9 @@ def tries(rig, name, seed):
     """Run the attempts to detect one mutant."""
     how = MUTANTS[name]
     rig.mutant = name if name.startswith("disk_") else None
-    # DEL is a transaction, which is synced in every mode together with the writes before it.
+    # A DEL or a pipeline is a transaction, which is synced in every mode together with the writes before it.
     rig.delete_share = 0 if name == "sync=os" else DELETE_SHARE
+    rig.pipelines = (1,) if name == "sync=os" else PIPELINES
     for number in range(TRIES):
         if isinstance(how, dict):
             cuts.any_story(rig, seed + number, 10, **how)

@@ -28,6 +28,7 @@ FAULTS = ("error", "short", "full", "stays", "cut")
 PATIENCE_S = 150  # Detects hangs only. This test does not check speed.
 CONNECTIONS = 4
 DELETE_SHARE = 0.1
+PIPELINES = (1, 1, 2, 8, 24)  # The numbers of commands that a connection sends at once.
 LARGE = 10**9  # Value numbers from here on can be large values, stored as pages.
 BLOBS = 2 * LARGE  # Value numbers from here on can be large enough for blob files.
 # Makes 4 KB values large.
@@ -261,6 +262,7 @@ class Rig:
         self.mutant = None
         self.set_command = "SET"  # GETSET makes every write a transaction.
         self.delete_share = DELETE_SHARE
+        self.pipelines = PIPELINES
 
     def machine(self, options=None):
         self.number += 1
@@ -319,7 +321,8 @@ class Load:
 
     def batch(self, connection_number):
         """Return one connection's next commands, on distinct keys that only it writes."""
-        keys = [f"key:{connection_number}:{i}" for i in self.rng.sample(range(150), self.rng.choice((1, 1, 2, 8, 24)))]
+        size = self.rng.choice(self.machine.rig.pipelines)
+        keys = [f"key:{connection_number}:{i}" for i in self.rng.sample(range(150), size)]
         commands = []
         for key in keys:
             self.truth.number += 1
