@@ -432,7 +432,7 @@ static bool resolve_consistency(struct invocation *in)
 
 void dispatch_announce(struct invocation *in)
 {
-    if (sessions_monitors_count(in->clients) > 0 && !in->command->traits.reporting.monitor_after) {
+    if (sessions_are_monitored(in->clients) && !in->command->traits.reporting.monitor_after) {
         monitor_on_start(in);
     }
     slowlog_capture(in);
@@ -458,7 +458,7 @@ static enum run run_command(struct invocation *in)
 static void run_handler(struct invocation *in)
 {
     struct call *call = in->call;
-    bool is_monitored = sessions_monitors_count(in->clients) > 0;
+    bool is_monitored = sessions_are_monitored(in->clients);
 
     step_profile_enter(in->clients->io.profile, "command", in->command->name);
     dispatch_announce(in);

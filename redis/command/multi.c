@@ -155,7 +155,7 @@ enum session_block multi_abort(struct invocation *in)
         buf_put_bytes(out, BYTES_LITERAL("-" ABORTED ": "));
         buf_put(out, error.data + skipped, error.size - skipped);
     }
-    if (in->command != NULL && sessions_monitors_count(in->clients) > 0) {
+    if (in->command != NULL && sessions_are_monitored(in->clients)) {
         monitor_feed(in);
     }
     multi_queue_end(in->session);
@@ -431,7 +431,7 @@ static bool may_stream(const struct invocation *in)
     struct cursor cursor = cursor_of(in);
 
     if ((session->calls.count == 0 && !session->input.has_more) || !path_may_stream(in) ||
-        session->watches.keys.size > 0 || sessions_monitors_count(in->clients) > 0 ||
+        session->watches.keys.size > 0 || sessions_are_monitored(in->clients) ||
         multi->requests.count > 0 || multi->commands.size >= STREAMED_SIZE_MAX) {
         return false;
     }

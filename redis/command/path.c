@@ -231,7 +231,7 @@ static bool may_defer_message(const struct invocation *in)
 {
     const struct session *session = in->session;
 
-    return sessions_monitors_count(in->clients) == 0 &&
+    return !sessions_are_monitored(in->clients) &&
            session->keys.deferred_bytes + session->input.request_size <=
                sessions_output_limit(in->clients);
 }

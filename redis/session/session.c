@@ -12,9 +12,9 @@ enum { INITIAL_CALLS = 32 }; /* Calls that a session may start before its value 
 
 struct sessions {
     struct map by_id, by_number;
-    struct list open, closed;
+    struct list open, closed, monitors;
     struct list queues[SESSION_QUEUES_COUNT];
-    uint32_t count, paused_count, monitors_count;
+    uint32_t count, paused_count;
     uint64_t last_number;
     uint64_t large_request_bytes, queued_bytes; /* The sums of those of the sessions. */
 };
@@ -60,6 +60,7 @@ struct sessions *sessions_new(uint64_t last_number)
     map_init(&sessions->by_number);
     list_init(&sessions->open);
     list_init(&sessions->closed);
+    list_init(&sessions->monitors);
     for (size_t i = 0; i < SESSION_QUEUES_COUNT; i++) {
         list_init(&sessions->queues[i]);
     }
@@ -95,9 +96,14 @@ uint32_t sessions_paused_count(const struct clients *clients)
     return clients->sessions->paused_count;
 }
 
-uint32_t sessions_monitors_count(const struct clients *clients)
+const struct list *sessions_monitors(const struct clients *clients)
 {
-    return clients->sessions->monitors_count;
+    return &clients->sessions->monitors;
+}
+
+bool sessions_are_monitored(const struct clients *clients)
+{
+    return !list_empty(&clients->sessions->monitors);
 }
 
 uint64_t sessions_output_limit(const struct clients *clients)
@@ -119,6 +125,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
     session->listener_mode =
         session->is_replica_port || session->serves_http_keys ? LISTENER_STANDALONE : listener_mode;
     session->opened_ns = session->paused_changed_ns = clients->now.ns;
+    list_init(&session->monitor_link);
     session_reset(session);
     snprintf(session->address, sizeof(session->address), "%s", address);
     list_init(&session->queue_link);
@@ -161,7 +168,7 @@ void session_remove(struct session *session)
     map_remove(&sessions->by_number, session->number);
     sessions->count--;
     sessions->paused_count -= session->paused;
-    sessions->monitors_count -= session->mode.monitor;
+    list_remove(&session->monitor_link);
 }
 
 void sessions_free_closed(struct clients *clients)
@@ -234,7 +241,10 @@ void session_pause_reading(struct session *session, bool paused)
 
 void session_set_monitor(struct session *session, bool on)
 {
-    session->clients->sessions->monitors_count += (uint32_t)on - session->mode.monitor;
+    list_remove(&session->monitor_link);
+    if (on && !session->closed) {
+        list_push_back(&session->clients->sessions->monitors, &session->monitor_link);
+    }
     session->mode.monitor = on;
 }
 

@@ -151,10 +151,11 @@ struct session_nested {
 struct session {
     /* Written by this module. */
     struct clients *clients;
-    struct list link;       /* In sessions_all, or among the closed sessions. */
-    struct list queue_link; /* In a session_queue. */
-    uint64_t id;            /* The connection's id in clients_io. */
-    uint64_t number;        /* Grows with each session; see session_client_id. */
+    struct list link;         /* In sessions_all, or among the closed sessions. */
+    struct list queue_link;   /* In a session_queue. */
+    struct list monitor_link; /* In sessions_monitors. */
+    uint64_t id;              /* The connection's id in clients_io. */
+    uint64_t number;          /* Grows with each session; see session_client_id. */
     enum listener_mode listener_mode;
     bool paused;           /* The socket is not being read. */
     bool closed;           /* The connection is gone; the struct is freed when the event ends. */
@@ -238,8 +239,10 @@ const struct list *sessions_all(const struct clients *clients);
 uint32_t sessions_count(const struct clients *clients);
 /* Return the number of sessions whose socket is not being read. */
 uint32_t sessions_paused_count(const struct clients *clients);
-/* Return the number of sessions in MONITOR mode. */
-uint32_t sessions_monitors_count(const struct clients *clients);
+/* Return the list of open sessions in MONITOR mode, linked by session->monitor_link. */
+const struct list *sessions_monitors(const struct clients *clients);
+/* Return true if a session is in MONITOR mode. */
+bool sessions_are_monitored(const struct clients *clients);
 /* Return the bytes of replies that one session may have outstanding before it is blocked. The limit
  * falls as the number of sessions grows. */
 uint64_t sessions_output_limit(const struct clients *clients);

@@ -165,8 +165,8 @@ static struct monitor_line *feed(struct invocation *in, uint8_t database, const 
     buf_init(&text, LINE_SIZE_MAX);
     buf_init(&ids, SIZE_MAX);
     put_line(&text, in, database, source);
-    LIST_FOR (item, sessions_all(in->clients)) {
-        struct session *session = CONTAINER_OF(item, struct session, link);
+    LIST_FOR (item, sessions_monitors(in->clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, monitor_link);
         bool resets = session == in->session && strcmp(in->command->name, "reset") == 0;
         if (!is_listening(session) || resets) {
             continue;
