@@ -6,7 +6,7 @@
 #include "cli/backup/inspect.h"
 #include "cli/backup/restore.h"
 #include "cli/backup/times.h"
-#include "cli/common/target.h"
+#include "client/target.h"
 
 #include <inttypes.h>
 #include <signal.h>

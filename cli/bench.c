@@ -3,7 +3,7 @@
 #include "base/json.h"
 #include "cli/bench/generator.h"
 #include "cli/bench/options.h"
-#include "cli/common/target.h"
+#include "client/target.h"
 #include "node/io/process.h"
 
 #include <errno.h>

@@ -3,7 +3,7 @@
 #include "base/json.h"
 #include "cli/bug_report/archive.h"
 #include "cli/bug_report/parts.h"
-#include "cli/common/target.h"
+#include "client/target.h"
 #include "config/parse.h"
 #include "ring/membership/configuration.h"
 

@@ -1,8 +1,8 @@
 #include "cli/changes.h"
 
-#include "cli/bulk/progress.h"
 #include "cli/changes/line.h"
-#include "cli/common/target.h"
+#include "client/progress.h"
+#include "client/target.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 #include "cli/check.h"
 
-#include "cli/common/flags.h"
+#include "client/flags.h"
 #include "config/address.h"
 #include "config/instances.h"
 #include "node/io/datadir.h"

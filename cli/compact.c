@@ -1,7 +1,7 @@
 #include "cli/compact.h"
 
-#include "cli/bulk/progress.h"
-#include "cli/common/target.h"
+#include "client/progress.h"
+#include "client/target.h"
 #include "node/io/process.h"
 
 #include <hiredis/hiredis.h>

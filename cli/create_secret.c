@@ -1,6 +1,6 @@
 #include "cli/create_secret.h"
 
-#include "cli/common/flags.h"
+#include "client/flags.h"
 #include "storage/directory.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* cli/demo_config.h - the command line of `ringfort demo`. */
 #pragma once
 
-#include "cli/common/target.h"
+#include "client/target.h"
 #include "config/options.h"
 
 enum { DEMO_NODES_MAX = 64, DEMO_PASSED_MAX = 64, DEMO_PORT_DEFAULT = 7001 };

@@ -1,6 +1,6 @@
 #include "cli/demo_link.h"
 
-#include "cli/common/target.h"
+#include "client/target.h"
 #include "node/io/socket.h"
 #include "node/io/udp.h"
 

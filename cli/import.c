@@ -5,11 +5,11 @@
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/loader.h"
 #include "cli/bulk/rdb_import.h"
-#include "cli/common/target.h"
 #include "cli/follower/follower.h"
 #include "cli/follower/work_list.h"
 #include "cli/import/applier.h"
 #include "cli/import/replication/expiries.h"
+#include "client/target.h"
 #include "redis/rdb/file.h"
 
 #include <errno.h>

@@ -1,10 +1,10 @@
 #include "cli/members.h"
 
 #include "base/json.h"
-#include "cli/common/target.h"
 #include "cli/undo_flush.h"
+#include "client/redis_client.h"
+#include "client/target.h"
 #include "node/io/process.h"
-#include "node/io/redis_client.h"
 #include "redis/resp/spec.h"
 #include "ring/host.h"
 

@@ -1,9 +1,9 @@
 #include "cli/recover.h"
 
-#include "cli/common/target.h"
+#include "client/redis_client.h"
+#include "client/target.h"
 #include "node/io/commit_marker.h"
 #include "node/io/datadir.h"
-#include "node/io/redis_client.h"
 #include "storage/rocks.h"
 
 #include <hiredis/hiredis.h>

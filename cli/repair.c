@@ -1,9 +1,9 @@
 #include "cli/repair.h"
 
-#include "cli/common/target.h"
+#include "client/redis_client.h"
+#include "client/target.h"
 #include "config/parse.h"
 #include "node/io/process.h"
-#include "node/io/redis_client.h"
 #include "ring/slot.h"
 
 #include <hiredis/hiredis.h>

@@ -1,9 +1,9 @@
 #include "cli/server.h"
 
 #include "cli/check.h"
-#include "cli/common/target.h"
 #include "cli/service.h"
 #include "cli/undo_flush.h"
+#include "client/target.h"
 #include "config/address.h"
 #include "config/instances.h"
 #include "node/io/ballast.h"

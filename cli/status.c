@@ -1,9 +1,9 @@
 #include "cli/status.h"
 
 #include "base/json.h"
-#include "cli/common/target.h"
+#include "client/redis_client.h"
+#include "client/target.h"
 #include "node/io/process.h"
-#include "node/io/redis_client.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 #include "cli/supervisor.h"
 
-#include "cli/common/flags.h"
+#include "client/flags.h"
 #include "node/io/process.h"
 
 #include <errno.h>

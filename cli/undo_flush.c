@@ -4,7 +4,7 @@
 #include "base/map.h"
 #include "cli/backup/key_writer.h"
 #include "cli/backup/survey.h"
-#include "cli/common/target.h"
+#include "client/target.h"
 #include "keyspace/undo/flush_reader.h"
 #include "node/io/process.h"
 #include "quorum/record/key.h"

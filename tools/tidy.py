@@ -30,6 +30,7 @@ TOP_FOLDERS = (
     "config",
     "redis",
     "node",
+    "client",
     "cli",
     "chaos",
     "tests",
@@ -49,7 +50,7 @@ LIBRARIES = (
     (r"zstd\.h", ("cli/backup/frame.c",)),
     (r"zlib\.h", ("cli/bug_report/archive.c",)),
     (r"xxhash\.h|openssl/", ("base/base64.c", "base/hash.c", "node/http/", "node/tls/")),
-    (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/http/", "node/io/", "cli/")),
+    (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/http/", "node/io/", "client/", "cli/")),
 )
 BANNED = {
     **dict.fromkeys(("strcpy", "strcat"), "it has no bound; use struct buf or arena_printf"),

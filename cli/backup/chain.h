@@ -13,7 +13,7 @@
 #pragma once
 
 #include "cli/backup/manifest.h"
-#include "cli/bulk/progress.h"
+#include "client/progress.h"
 #include "quorum/record/object.h"
 #include "ring/slot.h"
 

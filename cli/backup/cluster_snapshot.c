@@ -1,7 +1,7 @@
 #include "cli/backup/cluster_snapshot.h"
 
 #include "cli/backup/settings.h"
-#include "node/io/cluster_client.h"
+#include "client/cluster_client.h"
 #include "node/io/process.h"
 #include "ring/slot.h"
 

@@ -9,9 +9,9 @@
  * their snapshots when the connections close. */
 #pragma once
 
-#include "cli/bulk/progress.h"
+#include "client/progress.h"
+#include "client/redis_client.h"
 #include "keyspace/snapshot/reader.h"
-#include "node/io/redis_client.h"
 #include "quorum/record/key.h"
 
 #include <signal.h>

@@ -3,7 +3,7 @@
  * The value of a large collection is in scratch space (scratch.h). */
 #pragma once
 
-#include "cli/bulk/progress.h"
+#include "client/progress.h"
 #include "redis/rdb/file.h"
 #include "redis/types/generic/export.h"
 

@@ -1,7 +1,7 @@
 #include "cli/backup/digest.h"
 
 #include "base/hash.h"
-#include "node/io/redis_client.h"
+#include "client/redis_client.h"
 #include "redis/rdb/payload.h"
 
 #include <hiredis/hiredis.h>

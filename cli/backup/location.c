@@ -6,7 +6,7 @@
 #include "base/redact.h"
 #include "cli/backup/child.h"
 #include "cli/backup/scratch.h"
-#include "cli/bulk/progress.h"
+#include "client/progress.h"
 #include "node/io/process.h"
 
 #include <ctype.h>

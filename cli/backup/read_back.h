@@ -4,7 +4,7 @@
 #pragma once
 
 #include "cli/backup/layers.h"
-#include "cli/bulk/progress.h"
+#include "client/progress.h"
 
 enum read_back_result {
     READ_BACK_INTACT,

@@ -10,7 +10,7 @@
 #include "cli/backup/key_writer.h"
 #include "cli/backup/restore_point.h"
 #include "cli/backup/restore_users.h"
-#include "node/io/redis_client.h"
+#include "client/redis_client.h"
 
 #define RESTORE_ANY_DATABASE UINT64_MAX
 

@@ -1,7 +1,7 @@
 #include "cli/bench/generator.h"
 
 #include "base/time_units.h"
-#include "node/io/redis_client.h"
+#include "client/redis_client.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>

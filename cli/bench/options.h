@@ -3,7 +3,7 @@
 
 #include "base/arena.h"
 #include "cli/bench/workload.h"
-#include "cli/common/target.h"
+#include "client/target.h"
 
 #define BENCH_UNSET UINT64_MAX
 

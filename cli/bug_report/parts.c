@@ -2,8 +2,8 @@
 
 #include "base/json.h"
 #include "base/stopwatch.h"
+#include "client/redis_client.h"
 #include "config/options.h"
-#include "node/io/redis_client.h"
 #include "redis/command/table.h"
 
 #include <hiredis/hiredis.h>

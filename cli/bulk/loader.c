@@ -4,7 +4,7 @@
 #include "base/list.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/key_sample.h"
-#include "cli/bulk/nodes.h"
+#include "client/nodes.h"
 #include "config/options.h"
 #include "node/io/process.h"
 #include "quorum/record/bulk.h"

@@ -14,8 +14,8 @@
  * limited in number and size, and a call waits while they are at the limit. */
 #pragma once
 
-#include "cli/bulk/progress.h"
-#include "node/io/redis_client.h"
+#include "client/progress.h"
+#include "client/redis_client.h"
 
 struct capacity;
 struct loader;

@@ -1,9 +1,9 @@
 #include "cli/changes/consumer.h"
 
 #include "base/arena.h"
-#include "cli/bulk/nodes.h"
-#include "cli/bulk/progress.h"
 #include "cli/changes/position.h"
+#include "client/nodes.h"
+#include "client/progress.h"
 #include "node/io/process.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"

@@ -6,7 +6,7 @@
  * (position.h) that the cluster has not gone back in time. */
 #pragma once
 
-#include "node/io/redis_client.h"
+#include "client/redis_client.h"
 #include "redis/rdb/file.h"
 
 #include <signal.h>

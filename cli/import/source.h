@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/arena.h"
-#include "node/io/redis_client.h"
+#include "client/redis_client.h"
 
 struct source {
     const char *host;

@@ -1,9 +1,9 @@
 /* cli/import/source_link.c - the connection on which an import acts as a replica of its source. */
 #include "cli/import/source_link.h"
 
-#include "cli/bulk/progress.h"
 #include "cli/import/replication/sync.h"
 #include "cli/import/spool.h"
+#include "client/progress.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>

@@ -1,5 +1,6 @@
 #include "node/io/config_file.h"
 
+#include "client/credential.h"
 #include "config/parse.h"
 #include "redis/acl/acl.h"
 #include "redis/command/table.h"
@@ -10,19 +11,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 enum {
     LINE_MAX_SIZE = 256 * 1024, /* Enough for initial-members with 1024 nodes. */
     FRAGMENT_MAX = 150,         /* inih reads 200 bytes per line, see reader_next. */
     NAME_MAX_SIZE = 64,
-    SECRET_MIN = 16,
-};
-
-struct credential {
-    uint8_t bytes[2 * OPTIONS_SECRET_MAX]; /* A file that fills this is too long for every use. */
-    size_t size;
 };
 
 /* Debian's inih truncates lines at 200 bytes but supports continuation lines. The reader therefore
@@ -457,76 +451,6 @@ enum err config_file_read_arguments(struct options *options, int count, char **a
     return err != OK ? err : apply_arguments(options, count, arguments, false /* files */, error);
 }
 
-/* Read the file at `path`, which the option `key` names, without its final line ends. The checks
- * apply to the opened file, so a symbolic link counts as its target. */
-static enum err read_credential(const char *key, const char *path, struct credential *out,
-                                struct buf *error)
-{
-    FILE *file = fopen(path, "re");
-    struct stat status;
-    size_t size = file == NULL ? 0 : fread(out->bytes, 1, sizeof(out->bytes), file);
-
-    if (file == NULL || ferror(file) != 0 || fstat(fileno(file), &status) != 0) {
-        buf_printf(error, "%s %s: cannot be read: %s", key, path, strerror(errno));
-        if (file != NULL) {
-            fclose(file);
-        }
-        return ERR_IO;
-    }
-    fclose(file);
-    if ((status.st_mode & (S_IWGRP | S_IRWXO)) != 0) {
-        buf_printf(error, "%s %s can be %s: chmod 600 or 640 it", key, path,
-                   (status.st_mode & S_IROTH) != 0 ? "read by others" : "changed or run by others");
-        return ERR_INVALID;
-    }
-    bool is_whole = size < sizeof(out->bytes);
-    while (is_whole && size > 0 && (out->bytes[size - 1] == '\n' || out->bytes[size - 1] == '\r')) {
-        size--;
-    }
-    out->size = size;
-    return OK;
-}
-
-static enum err read_secret(const char *key, const char *path, uint8_t out[OPTIONS_SECRET_MAX],
-                            size_t *out_size, struct buf *error)
-{
-    struct credential secret;
-    enum err err = read_credential(key, path, &secret, error);
-
-    if (err != OK) {
-        return err;
-    }
-    if (secret.size < SECRET_MIN || secret.size > OPTIONS_SECRET_MAX) {
-        buf_printf(error, "%s %s must hold %d to %d bytes", key, path, SECRET_MIN,
-                   OPTIONS_SECRET_MAX);
-        return ERR_INVALID;
-    }
-    memcpy(out, secret.bytes, secret.size);
-    *out_size = secret.size;
-    return OK;
-}
-
-enum err config_file_read_password(const char *key, const char *path, char out[OPTIONS_TEXT_MAX],
-                                   struct buf *error)
-{
-    struct credential password;
-    enum err err = read_credential(key, path, &password, error);
-
-    if (err != OK) {
-        return err;
-    }
-    if (password.size == 0 || password.size >= OPTIONS_TEXT_MAX ||
-        memchr(password.bytes, '\0', password.size) != NULL ||
-        memchr(password.bytes, '\n', password.size) != NULL) {
-        buf_printf(error, "%s %s must hold one line of 1 to %d bytes, without a NUL byte", key,
-                   path, OPTIONS_TEXT_MAX - 1);
-        return ERR_INVALID;
-    }
-    memcpy(out, password.bytes, password.size);
-    out[password.size] = '\0';
-    return OK;
-}
-
 static enum err resolve_password(struct options *options, struct buf *error)
 {
     if (options->requirepass_file[0] == '\0') {
@@ -536,8 +460,8 @@ static enum err resolve_password(struct options *options, struct buf *error)
         buf_printf(error, "requirepass and requirepass-file cannot be used together");
         return ERR_INVALID;
     }
-    return config_file_read_password("requirepass-file", options->requirepass_file,
-                                     options->requirepass, error);
+    return credential_read_password("requirepass-file", options->requirepass_file,
+                                    options->requirepass, error);
 }
 
 static enum err read_users(struct options *options, struct buf *error)
@@ -593,14 +517,15 @@ enum err config_file_finish(struct options *options, struct buf *error)
         return password;
     }
     if (options->secret_file[0] != '\0') {
-        enum err err = read_secret("secret-file", options->secret_file, options->secret,
-                                   &options->secret_size, error);
+        enum err err = credential_read_secret("secret-file", options->secret_file, options->secret,
+                                              &options->secret_size, error);
         if (err != OK) {
             return err;
         }
     }
     if (options->accept_secret_file[0] != '\0') {
-        enum err err = read_secret("accept-secret-file", options->accept_secret_file,
+        enum err err =
+            credential_read_secret("accept-secret-file", options->accept_secret_file,
                                    options->accept_secret, &options->accept_secret_size, error);
         if (err != OK) {
             return err;

@@ -30,11 +30,6 @@ void config_file_unset_variables(void);
 /* Default node-name to the host name, read the files with passwords, secrets and users, and run
  * options_check(). Return OK, ERR_INVALID or ERR_IO. */
 MUST_CHECK enum err config_file_finish(struct options *options, struct buf *error);
-/* Read a one-line password from `path`; `key` names the option in errors. Return OK; ERR_IO if the
- * file cannot be read; or ERR_INVALID if it is empty, too long, accessible to other users or
- * writable by its group. */
-MUST_CHECK enum err config_file_read_password(const char *key, const char *path,
-                                              char out[OPTIONS_TEXT_MAX], struct buf *error);
 /* Erase the values of --requirepass from the process's command line, which `ps` shows. `arguments`
  * then points to copies in `arena`. */
 void config_file_hide_passwords(int count, char **arguments, struct arena *arena);

@@ -6,7 +6,7 @@
 #include "cli/backup/accident.h"
 #include "cli/backup/layer_writer.h"
 #include "cli/backup/read_back.h"
-#include "cli/bulk/progress.h"
+#include "client/progress.h"
 #include "tests/lib/unit.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* node/io/redis_client.h - a client connection to a node or a Redis server, with or without TLS.
+/* client/redis_client.h - a client connection to a node or a Redis server, with or without TLS.
  *
  * The subcommands use it, and so does a joining node before its event loop starts. Replies are
  * parsed by hiredis, and the caller frees them with freeReplyObject(). The socket is this module's

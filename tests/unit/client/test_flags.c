@@ -1,5 +1,5 @@
-/* tests/unit/cli/common/test_flags.c - tests of the parser of command lines. */
-#include "cli/common/flags.h"
+/* tests/unit/client/test_flags.c - tests of the parser of command lines. */
+#include "client/flags.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* cli/bulk/nodes.h - the nodes of the cluster that a loader writes to, and their health.
+/* client/nodes.h - the nodes of the cluster that a loader writes to, and their health.
  *
  * The list comes from RF.STATUS of the first node. An advertised address can lead elsewhere from
  * the client's network, so each new connection checks that it has reached the same cluster. A node
@@ -7,7 +7,7 @@
  * A Redis server counts as a cluster of one node, which ends when the server restarts. */
 #pragma once
 
-#include "node/io/redis_client.h"
+#include "client/redis_client.h"
 
 enum { NODES_COUNT_MAX = 16, NODES_ERROR_SIZE = 512, NODES_HOST_SIZE = 256, NODES_ID_SIZE = 33 };
 

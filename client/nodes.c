@@ -1,10 +1,10 @@
-/* cli/bulk/nodes.c - the nodes of the cluster that a loader writes to, and their health. */
-#include "cli/bulk/nodes.h"
+/* client/nodes.c - the nodes of the cluster that a loader writes to, and their health. */
+#include "client/nodes.h"
 
 #include "base/json.h"
-#include "cli/bulk/progress.h"
+#include "client/cluster_client.h"
+#include "client/progress.h"
 #include "config/parse.h"
-#include "node/io/cluster_client.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"
 #include "redis/types/data.h"

@@ -1,4 +1,4 @@
-/* cli/common/flags.h - the parser of command lines, which a table of flags drives.
+/* client/flags.h - the parser of command lines, which a table of flags drives.
  *
  * A flag takes its value as the next argument or after '='. A repeated flag keeps its last value.
  * Arguments that do not start with '-' are operands, and may stand between the flags. */

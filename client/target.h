@@ -1,10 +1,10 @@
-/* cli/common/target.h - the running node that a subcommand talks to, and the flags that select it.
+/* client/target.h - the running node that a subcommand talks to, and the flags that select it.
  */
 #pragma once
 
-#include "cli/common/flags.h"
+#include "client/cluster_client.h"
+#include "client/flags.h"
 #include "config/options.h"
-#include "node/io/cluster_client.h"
 
 enum { TARGET_DEFAULT_PORT = 6379, TARGET_HOST_SIZE = 256 };
 

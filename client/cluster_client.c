@@ -1,4 +1,4 @@
-#include "node/io/cluster_client.h"
+#include "client/cluster_client.h"
 
 #include "base/json.h"
 #include "config/address.h"

@@ -1,5 +1,5 @@
-/* cli/bulk/progress.c - the progress line of a long subcommand, on standard error. */
-#include "cli/bulk/progress.h"
+/* client/progress.c - the progress line of a long subcommand, on standard error. */
+#include "client/progress.h"
 
 #include "base/time_units.h"
 

@@ -1,4 +1,4 @@
-#include "cli/common/flags.h"
+#include "client/flags.h"
 
 #include "base/redact.h"
 #include "config/parse.h"

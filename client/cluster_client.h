@@ -1,10 +1,10 @@
-/* node/io/cluster_client.h - the members of a cluster as a client sees them, and their connections.
+/* client/cluster_client.h - the members of a cluster as a client sees them, and their connections.
  *
  * A backup's user may run only RF.SNAPSHOT, and a consumer of changes only RF.STATUS, so the list
  * can come from either reply. Adding a member invalidates the pointers to the others. */
 #pragma once
 
-#include "node/io/redis_client.h"
+#include "client/redis_client.h"
 
 struct cluster_member {
     char name[64], host[256];

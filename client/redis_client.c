@@ -1,4 +1,4 @@
-#include "node/io/redis_client.h"
+#include "client/redis_client.h"
 
 #include "base/json.h"
 #include "config/options.h"

@@ -1,5 +1,5 @@
-/* tests/unit/node/io/test_cluster_client.c - lists of members, and the classes of errors. */
-#include "node/io/cluster_client.h"
+/* tests/unit/client/test_cluster_client.c - lists of members, and the classes of errors. */
+#include "client/cluster_client.h"
 #include "tests/lib/unit.h"
 
 #include <hiredis/hiredis.h>

@@ -1,7 +1,7 @@
-#include "cli/common/target.h"
+#include "client/target.h"
 
+#include "client/credential.h"
 #include "config/address.h"
-#include "node/io/config_file.h"
 #include "ring/host.h"
 
 #include <hiredis/hiredis.h>
@@ -47,7 +47,7 @@ bool target_read_password(const char *subcommand, const char *flag, const char *
     struct buf error;
 
     buf_init(&error, SIZE_MAX);
-    bool is_ok = config_file_read_password(flag, path, out, &error) == OK ||
+    bool is_ok = credential_read_password(flag, path, out, &error) == OK ||
                  flags_refuse(subcommand, "%.*s", (int)error.size, (const char *)error.data);
     buf_release(&error);
     return is_ok;

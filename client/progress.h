@@ -1,4 +1,4 @@
-/* cli/bulk/progress.h - the progress line of a long subcommand, on standard error.
+/* client/progress.h - the progress line of a long subcommand, on standard error.
  *
  * On a terminal the line is redrawn in place. Otherwise a new line is printed every few seconds. */
 #pragma once
