@@ -7,14 +7,20 @@
  *
  * A SET or a GET passes through these files, each of which reads from top to bottom:
  *
- *     coordinator.c   admit the request and load the local record
+ *     coordinator.c   start the request, load the local record, and call the phases
  *     query.c         query phase: a quorum round that collects R responses
  *     decide.c        merge the responses, and check that they allow a decision
  *     operation.c     build the result; apply the new version locally
  *     read_repair.c   for a read: write the merged versions back, unless W replicas hold them
  *     replicate.c     write phase: a quorum round that collects W durable acknowledgements
  *
- * request.h describes a request and its states. */
+ * request.h describes a request and its states. The side cases have their own files:
+ *
+ *     admission.c     too few replicas, a full disk, an unreadable record
+ *     forwarding.c    this node is not a replica of the key
+ *     restart.c       a round times out, or the replicas change
+ *     uploading.c     a large value must cross slow links
+ *     bulk_request.c  a batch of new keys */
 #pragma once
 
 #include "base/list.h"
@@ -44,6 +50,8 @@ struct coordinator {
     struct bulk_writes *bulk_writes;
     struct rounds *rounds;
     const struct round_owner *owner; /* Tells the requests from the other users of rounds. */
+    /* Runs a request from its first step. The side cases return to the main path through it. */
+    void (*begin)(struct coordinator *coordinator, struct request *request);
 
     struct list uploading;     /* The requests in state REQUEST_UPLOADING, which are in no table. */
     struct list requests_free; /* Finished requests, kept for reuse. */
@@ -72,24 +80,9 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
 /* Handle the result of an operation that this node has forwarded. A late one is ignored. */
 void coordinator_on_result(struct coordinator *coordinator, uint16_t from,
                            const struct message *message);
-/* Forward a request that this node has not applied to a replica that has not failed it. If there is
- * none, or the request is a background or local one, it fails with OUTCOME_NO_QUORUM. */
-void coordinator_forward(struct coordinator *coordinator, struct request *request);
-/* Call coordinator_forward for a request that began here. A request travels only one hop, so any
- * other is refused with `reason`, and its sender tries another replica. The request may end. */
-void coordinator_forward_or_refuse(struct coordinator *coordinator, struct request *request,
-                                   enum refuse_reason reason);
 /* Load the local record, and continue with the query phase (`state` is REQUEST_LOADING) or with the
  * decision (REQUEST_DECIDING). The request may have ended on return. */
 void coordinator_load(struct coordinator *coordinator, struct request *request,
                       enum request_state state);
-/* Start a request from scratch, with the current replicas and its original deadline. The request
- * must not be in its write phase, and may have ended on return. */
-void coordinator_restart(struct coordinator *coordinator, struct request *request);
-/* Restart a read whose repair a replica has refused (vnode/settling.h). The request may end. */
-void coordinator_read_again(struct coordinator *coordinator, struct request *request);
 /* Return the number of requests that wait for suspect replicas to respond again. */
 uint32_t coordinator_suspect_waits(const struct coordinator *coordinator);
-
-/* Check the write quorum and the disk space again, after the query phase of a write. */
-bool admission_before_write(struct coordinator *coordinator, struct request *request);

@@ -4,11 +4,14 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "quorum/coordinator/admission.h"
 #include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/forwarding.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/read_repair.h"
 #include "quorum/coordinator/replicate.h"
+#include "quorum/coordinator/restart.h"
 #include "quorum/env/env.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/locks.h"
@@ -39,7 +42,7 @@ static bool may_decide(struct coordinator *coordinator, struct request *request,
         return false;
     }
     if (expiry_needs_restart(coordinator, request, local)) {
-        coordinator_restart(coordinator, request);
+        restart_request(coordinator, request);
         return false;
     }
     if (!request_reads_key(request)) {
@@ -47,7 +50,7 @@ static bool may_decide(struct coordinator *coordinator, struct request *request,
     }
     /* The record may have been evicted during the query phase, and then not found on the disk. */
     if (merged->own_unverified || (request->had_value && local->versions_count == 0)) {
-        coordinator_forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
+        forwarding_start_or_refuse(coordinator, request, REFUSE_UNREADABLE);
         return false;
     }
     return !round_replace_untrusted(round, merged) && !round_ask_unreported(round, merged);

@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/decide.h"
+#include "quorum/coordinator/restart.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -155,7 +156,7 @@ static void on_unlocked(void *context, const struct lock_waiter *waiter)
         return; /* The request has ended or restarted. */
     }
     if (vnode_is_excluded(coordinator->vnodes, request->partition)) {
-        coordinator_restart(coordinator, request); /* The locks may have been lost. */
+        restart_request(coordinator, request); /* The locks may have been lost. */
         return;
     }
     request->has_awaited_locks = true;

@@ -3,9 +3,11 @@
 #include "quorum/coordinator/read_repair.h"
 
 #include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/forwarding.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/replicate.h"
+#include "quorum/coordinator/restart.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/round/messages.h"
@@ -35,7 +37,7 @@ static void avoid_read_repair(struct coordinator *coordinator, struct request *r
     }
     uint32_t others = round_ready(&request->round) & ~round_self_bit(&request->round);
     if (request->origin.member == QUORUM_MEMBER_NONE && others != 0) {
-        coordinator_forward(coordinator, request);
+        forwarding_start(coordinator, request);
     } else {
         request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, request->round.w,
                             request_writable(request));
@@ -76,7 +78,7 @@ static bool may_repair(struct coordinator *coordinator, struct request *request,
         return false;
     }
     if (is_stopped) {
-        coordinator_forward_or_refuse(coordinator, request, REFUSE_BUSY);
+        forwarding_start_or_refuse(coordinator, request, REFUSE_BUSY);
         return false;
     }
     return true;
@@ -101,7 +103,7 @@ void read_repair_start(struct coordinator *coordinator, struct request *request,
     }
     if (request_is_ordered(request) &&
         settling_refuses(coordinator->locks, request->write.message, &updated)) {
-        coordinator_read_again(coordinator, request);
+        restart_read(coordinator, request);
         return;
     }
     replicate_repair_when_durable(coordinator, request, sequence);

@@ -149,6 +149,12 @@ void request_release_all(struct coordinator *coordinator);
 /* Return the request with this id, or NULL if it has ended or is forwarded. */
 struct request *request_find(const struct coordinator *coordinator, uint64_t id);
 
+/* Return the request that a round belongs to. */
+static inline struct request *request_of_round(struct round *round)
+{
+    return CONTAINER_OF(round, struct request, round);
+}
+
 /* -- Properties of the operation. */
 
 /* Return true if the request changes the key, as far as is known yet. */
@@ -175,6 +181,14 @@ bool request_wants_payloads(const struct request *request);
 static inline bool request_queries_all(const struct request *request)
 {
     return request->op.kind == OP_EXPLAIN || request->op.kind == OP_RESOLVE_ORPHANS;
+}
+
+/* Return true if the operation concerns this node's own copy, so that it cannot be forwarded. */
+static inline bool request_concerns_local_copy(const struct request *request)
+{
+    const struct op *op = &request->op;
+
+    return op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED || op->is_local;
 }
 
 /* Return true if hints may count towards the request's write quorum (round/sloppy.h). */
