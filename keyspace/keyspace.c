@@ -1,6 +1,7 @@
 /* keyspace/keyspace.c - creates and wires the modules, and passes the node's events to them. */
 #include "keyspace/keyspace.h"
 
+#include "keyspace/changes/cut_over.h"
 #include "keyspace/dispatch.h"
 #include "keyspace/modules.h"
 #include "quorum/coordinator/coordinator.h"
@@ -65,6 +66,7 @@ struct keyspace *keyspace_new(const struct options *config, const struct quorum_
     dbsize_init(&keyspace->dbsize, &keyspace->vnode, &keyspace->txn);
     change_source_init(&keyspace->change_source, &keyspace->coordinator);
     consumers_init(&keyspace->consumers, &keyspace->vnode, &keyspace->change_source);
+    cut_over_observe(&keyspace->vnode.vnodes);
     store_epochs_init(&keyspace->store_epochs, &keyspace->vnode, &keyspace->rounds);
     transfers_init(&keyspace->transfers, &keyspace->vnode, &keyspace->store_epochs,
                    voter_hooks_of(keyspace));

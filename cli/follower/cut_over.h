@@ -2,8 +2,8 @@
  *
  * A follower that stops with a lag of 0 leaves a consumer in the target cluster. Whatever that
  * consumer gets later was written by others, and a resumed follower could overwrite it. The
- * consumer costs the cluster nothing from then on (quorum/vnode/holds.h), so nobody needs to delete
- * it. A Redis server has no consumers, and nothing is known of it. */
+ * consumer costs the cluster nothing from then on (keyspace/changes/cut_over.h), so nobody needs to
+ * delete it. A Redis server has no consumers, and nothing is known of it. */
 #pragma once
 
 #include "cli/changes/consumer.h"

@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "keyspace/changes/cut_over.h"
 #include "keyspace/changes/poll.h"
 #include "keyspace/changes/source.h"
 #include "quorum/coordinator/coordinator.h"
@@ -1063,4 +1064,20 @@ void consumers_release(struct consumers *consumers)
         }
         request_free(request);
     }
+}
+
+uint64_t consumers_oldest_cursor_ms(const struct consumers *consumers)
+{
+    const struct vnodes *vnodes = &consumers->layer->vnodes;
+    int64_t age_ms = 0;
+
+    for (uint32_t i = 0; i < vnodes->env->options.partitions_count; i++) {
+        for (const struct log_hold *hold = holds_first(vnodes, (uint16_t)i); hold != NULL;
+             hold = hold->next) {
+            if (!cut_over_is_mark(hold)) {
+                age_ms = MAX(age_ms, vnodes->env->now.wall_ms - hold->cursor.renewed_ms);
+            }
+        }
+    }
+    return (uint64_t)age_ms;
 }

@@ -56,3 +56,6 @@ void consumers_release(struct consumers *consumers);
  * CREATE that may have made the consumer fails with OUTCOME_UNCERTAIN. */
 void consumers_start(struct consumers *consumers, const struct changes_query *query,
                      struct callback waiter);
+/* Return the age in ms of this node's oldest cursor, whether or not it still holds the log, or 0.
+ * The marks of cut-overs do not count. */
+uint64_t consumers_oldest_cursor_ms(const struct consumers *consumers);

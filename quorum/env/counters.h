@@ -210,8 +210,8 @@
     SAMPLED(log_holds, keyspace->vnode.vnodes.holds.count, GAUGE, RINGFORT, \
         "ringfort_dot_log_holds", \
         "Cursors of backups and consumers that hold the dot log, one for each partition.") \
-    SAMPLED(oldest_cursor_age_s, holds_oldest_ms(&keyspace->vnode.vnodes) / 1000, GAUGE, RINGFORT, \
-        "ringfort_oldest_cursor_age_seconds", \
+    SAMPLED(oldest_cursor_age_s, consumers_oldest_cursor_ms(&keyspace->consumers) / 1000, \
+        GAUGE, RINGFORT, "ringfort_oldest_cursor_age_seconds", \
         "Age of the oldest cursor of a backup or consumer. Its hold ends at log-hold-max-age-s.") \
     STORED(changes_keys_sent, COUNTER, RINGFORT, "ringfort_changes_keys_total", \
         "Keys that RF.CHANGES READ has returned.") \

@@ -5,7 +5,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
-#include "quorum/record/page.h"
+#include "quorum/record/object.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -19,16 +19,9 @@ int64_t holds_max_age_ms(const struct vnodes *vnodes)
     return MIN(config->log_hold_max_age_s, config->deleted_data_max_age_s / 2) * INT64_C(1000);
 }
 
-static bool marks_cut_over(const struct log_hold *hold)
-{
-    const struct bytes prefix = BYTES_LITERAL(CURSOR_CUT_OVER_PREFIX);
-
-    return hold->name_size > prefix.size && memcmp(hold->name + 1, prefix.data, prefix.size) == 0;
-}
-
 static bool may_hold(const struct vnodes *vnodes, const struct log_hold *hold)
 {
-    return !hold->is_overtaken &&
+    return !hold->is_ended &&
            vnodes->env->now.wall_ms - hold->cursor.renewed_ms < holds_max_age_ms(vnodes);
 }
 
@@ -61,6 +54,15 @@ void holds_expire(struct vnodes *vnodes, uint16_t partition)
             publish(vnodes, partition);
         }
     }
+}
+
+void holds_end(struct vnodes *vnodes, uint16_t partition, const struct log_hold *ended)
+{
+    for (struct log_hold *hold = vnodes->holds.partitions[partition]; hold != NULL;
+         hold = hold->next) {
+        hold->is_ended |= hold == ended;
+    }
+    publish(vnodes, partition);
 }
 
 static void unlink_and_free(struct holds *holds, struct log_hold **link)
@@ -140,55 +142,11 @@ static void on_record(void *context, struct bytes key, const struct object *obje
                           replace(vnodes, partition, parts.user, encoded) ? &encoded : NULL);
 }
 
-static bool has_field_ttls(const struct object *object)
-{
-    const struct version *top = object != NULL ? object_top(object) : NULL;
-
-    return top != NULL && top->kind == VERSION_VALUE && top->type == VALUE_HASH &&
-           page_head_ttls(top->type, top->payload).count > 0;
-}
-
-/* Return true if a client has certainly caused a change. Expiry also writes tombstones and hashes.
- * A write from before the cursor's renewal may arrive late, and the cursor has yet to pass it. */
-static bool is_later_write(const struct object *before, const struct object *after,
-                           const struct log_cursor *cursor)
-{
-    for (uint32_t i = 0; i < after->versions_count; i++) {
-        const struct version *version = &after->versions[i];
-        if (version->kind != VERSION_TOMBSTONE &&
-            (int64_t)(version->timestamp >> 16) > cursor->renewed_ms &&
-            !dotset_has(&cursor->dots, version->dot) &&
-            (before == NULL || object_find(before, version->dot) == NULL)) {
-            return !has_field_ttls(before);
-        }
-    }
-    return false;
-}
-
-static void end_cut_overs(struct vnodes *vnodes, struct bytes key, const struct object *before,
-                          const struct object *after)
-{
-    uint16_t partition = partition_of_key(vnodes->env, key);
-
-    for (struct log_hold *hold = vnodes->holds.partitions[partition]; hold != NULL;
-         hold = hold->next) {
-        if (hold->is_active && marks_cut_over(hold) &&
-            is_later_write(before, after, &hold->cursor)) {
-            hold->is_overtaken = true;
-            publish(vnodes, partition);
-        }
-    }
-}
-
 static void on_change(void *context, struct bytes key, const struct object *before,
                       const struct object *after)
 {
-    struct vnodes *vnodes = context;
-
-    on_record(vnodes, key, after);
-    if (vnodes->holds.count > 0 && after != NULL && key_has_slot(key) && !key_is_internal(key)) {
-        end_cut_overs(vnodes, key, before, after);
-    }
+    (void)before;
+    on_record(context, key, after);
 }
 
 void holds_recover(struct vnodes *vnodes, struct bytes key, struct bytes value)
@@ -236,19 +194,4 @@ const struct log_hold *holds_find(const struct vnodes *vnodes, uint16_t partitio
         hold = hold->next;
     }
     return hold;
-}
-
-uint64_t holds_oldest_ms(const struct vnodes *vnodes)
-{
-    int64_t age_ms = 0;
-
-    for (uint32_t i = 0; i < vnodes->env->options.partitions_count; i++) {
-        for (const struct log_hold *hold = vnodes->holds.partitions[i]; hold != NULL;
-             hold = hold->next) {
-            if (!marks_cut_over(hold)) {
-                age_ms = MAX(age_ms, vnodes->env->now.wall_ms - hold->cursor.renewed_ms);
-            }
-        }
-    }
-    return (uint64_t)age_ms;
 }

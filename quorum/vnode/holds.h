@@ -5,9 +5,6 @@
  * after its renewal. No guarantee depends on a hold: a reader that misses an entry copies the
  * partition.
  *
- * A cursor that marks a cut-over (CURSOR_CUT_OVER_PREFIX) may stay for ever, and needs the log only
- * to tell internal writes from those of clients. Its hold ends with the first write of a client.
- *
  * Each cursor is copied to the meta family, in the batch of its record, so that a start finds it:
  *
  *     key:   "hold" | partition u16 | name */
@@ -23,7 +20,7 @@ struct log_hold {
     struct log_hold *next;
     struct log_cursor cursor; /* Without its position. */
     bool is_active;           /* The cursor holds the log. */
-    bool is_overtaken;        /* It marks a cut-over, and a client has written since. */
+    bool is_ended;            /* See holds_end. */
     uint8_t name_size;
     uint8_t name[1 + CURSOR_NAME_MAX];
 };
@@ -44,12 +41,11 @@ void holds_recover(struct vnodes *vnodes, struct bytes key, struct bytes value);
 void holds_drop(struct vnodes *vnodes, uint16_t partition);
 /* End the holds of a partition that have become too old. */
 void holds_expire(struct vnodes *vnodes, uint16_t partition);
+/* End one hold of a partition early. It begins again if its cursor is written, or at a restart. */
+void holds_end(struct vnodes *vnodes, uint16_t partition, const struct log_hold *ended);
 
 /* Return the age in ms at which a hold ends. */
 int64_t holds_max_age_ms(const struct vnodes *vnodes);
-/* Return the age in ms of the oldest cursor, whether or not it still holds the log, or 0. The marks
- * of cut-overs do not count. */
-uint64_t holds_oldest_ms(const struct vnodes *vnodes);
 /* Return the first cursor of a partition, or NULL. It is valid until a record is saved. */
 const struct log_hold *holds_first(const struct vnodes *vnodes, uint16_t partition);
 /* Return the cursor with this name, or NULL. */
