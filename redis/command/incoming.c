@@ -114,12 +114,9 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
     if (close_if_http(session, argv[0])) {
         return BLOCK_NONE;
     }
-    if (!session->login.is_counted) {
-        login_on_command(session, argv, argc);
-        if (!login_admit(session)) {
-            login_note_full(in.clients);
-            return refuse_connection(&in, LOGIN_FULL_ERROR);
-        }
+    if (!session->login.is_counted && !login_on_command(session, argv, argc)) {
+        login_note_full(in.clients);
+        return refuse_connection(&in, LOGIN_FULL_ERROR);
     }
     if (!session->login.is_counted && is_request_of_user(&in)) {
         if (!login_user_has_slot(session, session->user)) {

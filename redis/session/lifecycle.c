@@ -22,7 +22,7 @@ static void on_departure_timer(void *context, struct timer *timer);
 
 static void refuse(struct session *session)
 {
-    if (!login_has_slot(session)) {
+    if (!login_has_slot(session, session->user)) {
         login_note_full(session->clients);
     }
     session->clients->stats.connections_rejected++;

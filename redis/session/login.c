@@ -55,6 +55,34 @@ void login_free(struct clients *clients)
     mem_free(clients->logins);
 }
 
+static bool is_waiting(const struct session *session)
+{
+    return !list_empty(&session->login.waiting_link);
+}
+
+static void begin_wait(struct session *session)
+{
+    list_push_back(&session->clients->logins->waiting, &session->login.waiting_link);
+    session->clients->logins->waiting_count++;
+}
+
+/* Return true if the session counts against max-clients. */
+static bool takes_slot(const struct session *session)
+{
+    return !session->closed && !is_waiting(session) && login_is_authenticated(session);
+}
+
+/* Return true if the session is an operator's when it has this user. */
+static bool is_operator_as(const struct session *session, const struct acl_user *user)
+{
+    const struct bytes name = BYTES_LITERAL("rf.status");
+    uint32_t at;
+
+    return session->login.claims_operator &&
+           acl_check(user, command_find_full(&session->clients->index, name), &name, 1, &at) ==
+               ACL_ALLOWED;
+}
+
 static void set_operator(struct session *session, bool is_operator)
 {
     session->clients->logins->operators_count -= session->login.is_operator;
@@ -62,24 +90,19 @@ static void set_operator(struct session *session, bool is_operator)
     session->login.is_operator = is_operator;
 }
 
-void login_attach(struct session *session)
+static void update_operator(struct session *session)
 {
-    struct logins *logins = session->clients->logins;
-
-    list_init(&session->login.unauthenticated_link);
-    list_init(&session->login.delayed_link);
-    list_push_back(&logins->waiting, &session->login.waiting_link);
-    logins->waiting_count++;
-    session->login.wait_until_ns = session->clients->now.ns + WAIT_NS;
-    if (login_is_subcommand(session->address)) {
-        set_operator(session, true);
-    }
-    login_reset(session);
+    set_operator(session, takes_slot(session) && is_operator_as(session, session->user));
 }
 
-static bool is_waiting(const struct session *session)
+void login_attach(struct session *session)
 {
-    return !list_empty(&session->login.waiting_link);
+    list_init(&session->login.unauthenticated_link);
+    list_init(&session->login.delayed_link);
+    begin_wait(session);
+    session->login.wait_until_ns = session->clients->now.ns + WAIT_NS;
+    session->login.claims_operator = login_is_subcommand(session->address);
+    login_reset(session);
 }
 
 static void end_wait(struct session *session)
@@ -135,11 +158,18 @@ void login_set(struct session *session, struct acl_user *user, bool authenticate
     session->user = user;
     session->account = accounts_open(session->clients, user);
     session->login.authenticated = authenticated;
+    update_operator(session);
 }
 
 void login_reset(struct session *session)
 {
-    login_set(session, acl_default(session->clients->acl), acl_is_open(session->clients->acl));
+    struct acl_user *user = acl_default(session->clients->acl);
+    bool is_open = acl_is_open(session->clients->acl);
+
+    if (session->login.is_operator && is_open && !login_has_slot(session, user)) {
+        begin_wait(session); /* An operator cannot leave its slot to another user. */
+    }
+    login_set(session, user, is_open);
 }
 
 /* ---- Connection slots ---- */
@@ -158,18 +188,18 @@ struct bytes login_host_of(struct bytes address)
     return colon == NULL ? address : (struct bytes){address.data, (size_t)(colon - address.data)};
 }
 
-void login_on_command(struct session *session, const struct bytes *argv, uint32_t argc)
+bool login_on_command(struct session *session, const struct bytes *argv, uint32_t argc)
 {
-    if (argc >= 4 && bytes_equal_nocase(argv[0], "hello") &&
-        bytes_equal_nocase(argv[argc - 2], "setname") &&
-        bytes_equal(argv[argc - 1], BYTES_LITERAL(LOGIN_OPERATOR_NAME))) {
-        set_operator(session, true);
-    }
-}
+    bool has_name = argc >= 4 && bytes_equal_nocase(argv[0], "hello") &&
+                    bytes_equal_nocase(argv[argc - 2], "setname") &&
+                    bytes_equal(argv[argc - 1], BYTES_LITERAL(LOGIN_OPERATOR_NAME));
 
-void login_ignore_name(struct session *session)
-{
-    set_operator(session, login_is_subcommand(session->address));
+    if (has_name) {
+        session->login.claims_operator = true;
+        update_operator(session);
+    }
+    /* That HELLO may log in as a user for whom there is a slot. */
+    return login_admit(session) || has_name;
 }
 
 /* Return the number of sessions that are unauthenticated while a password is needed. */
@@ -187,21 +217,26 @@ static uint32_t count_taken(const struct clients *clients)
     return sessions_count(clients) - uncounted;
 }
 
-bool login_has_slot(const struct session *session)
+bool login_has_slot(const struct session *session, const struct acl_user *user)
 {
     const struct clients *clients = session->clients;
-    uint32_t taken = count_taken(clients), limit = clients->options->max_clients;
+    uint32_t others = count_taken(clients) - takes_slot(session);
+    uint32_t limit = clients->options->max_clients;
 
-    if (!session->login.is_operator) {
-        return taken < limit;
+    if (!is_operator_as(session, user)) {
+        return others < limit || (takes_slot(session) && !session->login.is_operator);
     }
     /* The limit may have been lowered below the number of clients. */
-    return taken < limit + LOGIN_CLI_SLOTS || clients->logins->operators_count <= LOGIN_CLI_SLOTS;
+    return others < limit + LOGIN_CLI_SLOTS || takes_slot(session) ||
+           clients->logins->operators_count < LOGIN_CLI_SLOTS;
 }
 
 bool login_admit(struct session *session)
 {
-    if (is_waiting(session) && login_has_slot(session)) {
+    /* Until its login, the session takes no slot, and its user is unknown. */
+    bool may_log_in = session->login.claims_operator && !acl_is_open(session->clients->acl);
+
+    if (is_waiting(session) && (may_log_in || login_has_slot(session, session->user))) {
         end_wait(session);
         login_reset(session);
     }
@@ -243,9 +278,13 @@ bool login_user_has_slot(struct session *session, const struct acl_user *user)
 {
     uint32_t limit = user->limits[ACL_LIMIT_CONNECTIONS];
 
-    return limit == 0 || (session->login.is_counted && session->user == user) ||
-           accounts_open(session->clients, user)->connections_count <
-               limit + (login_is_subcommand(session->address) ? LOGIN_CLI_SLOTS : 0);
+    if (limit == 0 || (session->login.is_counted && session->user == user)) {
+        return true;
+    }
+    if (login_is_subcommand(session->address) && is_operator_as(session, user)) {
+        limit += LOGIN_CLI_SLOTS;
+    }
+    return accounts_open(session->clients, user)->connections_count < limit;
 }
 
 void login_count(struct session *session)
@@ -254,6 +293,8 @@ void login_count(struct session *session)
     ASSERT(!session->closed);
     session->login.is_counted = true;
     session->account->connections_count++;
+    end_wait(session);
+    update_operator(session);
 }
 
 struct session *login_displaced(const struct clients *clients)

@@ -5,8 +5,8 @@
  *
  * A full node must still admit its operator, whose address and password can be those of any other
  * client. A connection for which there is no slot therefore *waits* in one of the extra slots. It
- * is admitted if its first command is a HELLO that ends with SETNAME LOGIN_OPERATOR_NAME. It is
- * refused if it sends anything else, or nothing for half a second.
+ * may log in with a HELLO that ends with SETNAME LOGIN_OPERATOR_NAME. It is refused if it sends
+ * anything else, or nothing for half a second.
  *
  * A connection counts toward its user's max-connections from its AUTH, or else from its first other
  * command. A connection that is about to authenticate is thus never taken for one of "default".
@@ -23,9 +23,9 @@
 #define LOGIN_USER_FULL_ERROR LOGIN_FULL_ERROR " for this user (max-connections)"
 
 /* The subcommands of `ringfort` connect to a loopback address from LOGIN_CLI_ADDRESS. A connection
- * from there or with the name LOGIN_OPERATOR_NAME is an operator's, and may use LOGIN_CLI_SLOTS
- * slots beyond max-clients. Any client can choose that name, so it grants nothing else, and it has
- * no effect once the connection logs in as a user who may not run RF.STATUS. */
+ * from there or with the name LOGIN_OPERATOR_NAME claims to be an operator's, which any client can
+ * do. It is one while it is logged in as a user who may run RF.STATUS, and may then use
+ * LOGIN_CLI_SLOTS slots beyond max-clients. */
 #define LOGIN_CLI_ADDRESS "127.255.82.70"
 #define LOGIN_OPERATOR_NAME "ringfort-admin"
 enum { LOGIN_CLI_SLOTS = 8 };
@@ -41,7 +41,8 @@ struct session_login {
     unsigned failures;           /* Wrong passwords, up to the number that lengthens the delay. */
     uint64_t retry_ns;           /* The earliest time for the delayed attempt. */
     struct login_source *source; /* The bucket of its address; NULL before the first attempt. */
-    bool is_operator;
+    bool claims_operator;
+    bool is_operator;       /* It has logged in as a user for whom that claim holds. */
     uint64_t wait_until_ns; /* When the session stops waiting for a slot. */
     struct list unauthenticated_link, delayed_link, waiting_link;
 };
@@ -67,12 +68,11 @@ void login_reset(struct session *session);
 bool login_is_subcommand(const char *address);
 /* Return `address` (host:port) without its port. */
 struct bytes login_host_of(struct bytes address);
-/* Note a command of a session that is not counted yet, which may show that it is an operator's. */
-void login_on_command(struct session *session, const struct bytes *argv, uint32_t argc);
-/* Ignore LOGIN_OPERATOR_NAME for this session, because its user is no operator. */
-void login_ignore_name(struct session *session);
-/* Return true if max-clients has room for this session, which is waiting or unauthenticated. */
-bool login_has_slot(const struct session *session);
+/* Note a command of a session that is not counted yet, which may claim to be an operator's. Return
+ * false if the command must be refused because of max-clients. */
+bool login_on_command(struct session *session, const struct bytes *argv, uint32_t argc);
+/* Return true if max-clients allows the session to be logged in as `user`. */
+bool login_has_slot(const struct session *session, const struct acl_user *user);
 /* Return true if the session does not wait for a slot, or has just got one. */
 bool login_admit(struct session *session);
 /* Return the session that has waited longest for a slot, or NULL. */
@@ -86,7 +86,8 @@ void login_note_full(struct clients *clients);
 void login_on_stats(struct clients *clients);
 /* Return true if max-connections of `user` allows this session to be one of its connections. */
 bool login_user_has_slot(struct session *session, const struct acl_user *user);
-/* Count the session as a connection of its user, until it is closed or login_set is called. */
+/* Count the session as a connection of its user, until it is closed or login_set is called. This
+ * ends its wait, so it must have a slot. */
 void login_count(struct session *session);
 /* Return the unauthenticated or waiting session that must be closed before another connection is
  * accepted, or NULL if none has to be. */

@@ -99,6 +99,54 @@ TEST(only_a_user_who_may_see_the_status_gets_the_slot_of_an_operator)
     fake_free(fake);
 }
 
+#define AS_OPERATOR " SETNAME " LOGIN_OPERATOR_NAME
+
+TEST(connections_without_a_login_take_no_slot_of_an_operator)
+{
+    struct fake *fake = given(20);
+
+    for (uint64_t id = 1; id <= 20; id++) {
+        ck_assert(logs_in(fake, id, "AUTH secret"));
+    }
+    fake->options.max_clients = 2;
+    for (uint64_t id = 30; id < 30 + LOGIN_CLI_SLOTS; id++) {
+        ck_assert(!logs_in(fake, id, "HELLO 2" AS_OPERATOR));
+        clients_on_open(fake->clients, fake->now, id + 10, LISTENER_STANDALONE,
+                        LOGIN_CLI_ADDRESS ":1");
+    }
+    for (uint64_t id = 50; id < 50 + LOGIN_CLI_SLOTS; id++) {
+        ck_assert(logs_in(fake, id, "HELLO 2 AUTH default secret" AS_OPERATOR));
+    }
+    expect_of(fake, 30, "AUTH secret", FULL);
+    fake_free(fake);
+}
+
+TEST(an_open_default_user_passes_no_slot_of_an_operator_to_another_user)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->options.max_clients = 1;
+    expect(fake, "ACL SETUSER shop on >pw ~* +@read +ping", "+OK\r\n");
+    expect(fake, "ACL SETUSER monitor on >pw +rf.status +ping", "+OK\r\n");
+    ck_assert(!logs_in(fake, 2, "HELLO 2 AUTH shop pw" AS_OPERATOR));
+    ck_assert(logs_in(fake, 3, "HELLO 2" AS_OPERATOR));
+    expect_of(fake, 3, "AUTH monitor pw", "+OK\r\n");
+    expect_of(fake, 3, "AUTH shop pw", FULL);
+    clients_on_open(fake->clients, fake->now, 4, LISTENER_STANDALONE, LOGIN_CLI_ADDRESS ":1");
+    expect_of(fake, 4, "AUTH shop pw", FULL);
+
+    expect(fake, "ACL SETUSER default -rf.status", "+OK\r\n");
+    (void)logs_in(fake, 5, "HELLO 2" AS_OPERATOR);
+    expect_of(fake, 5, "PING", FULL);
+    ck_assert(logs_in(fake, 6, "HELLO 2 AUTH monitor pw" AS_OPERATOR));
+    pass_ms(fake, 600);
+    expect_of(fake, 6, "PING", "+PONG\r\n");
+    expect_of(fake, 6, "RESET", "+RESET\r\n");
+    expect_of(fake, 6, "PING", FULL);
+    expect(fake, "AUTH shop pw", "+OK\r\n"); /* An ordinary slot stays with its connection. */
+    fake_free(fake);
+}
+
 TEST(a_client_that_is_refused_at_its_first_command_is_a_symptom)
 {
     struct fake *fake = given(1);
@@ -248,7 +296,9 @@ TEST(the_slow_log_shows_no_password)
     fake_free(fake);
 }
 
-UNIT_MAIN(unauthenticated_clients_displace_only_each_other,
+UNIT_MAIN(connections_without_a_login_take_no_slot_of_an_operator,
+          an_open_default_user_passes_no_slot_of_an_operator_to_another_user,
+          unauthenticated_clients_displace_only_each_other,
           operators_have_eight_slots_beyond_the_limit_even_if_it_is_lowered,
           only_a_user_who_may_see_the_status_gets_the_slot_of_an_operator,
           a_client_that_is_refused_at_its_first_command_is_a_symptom,
