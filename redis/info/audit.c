@@ -17,24 +17,25 @@ enum {
     NAME_SIZE_MAX = 128,          /* A longer user name is truncated. */
     PART_SIZE_MAX = 512,          /* A longer command continues on another line. */
     ADMIN_SIZE_MAX = 1024 * 1024, /* What is shown of an accepted command of an administrator. */
-    SOURCES_MAX = 32,             /* Of each kind of failure, in one period. */
+    SOURCES_MAX = 32,             /* Of each kind of line, in one period. */
     SOURCE_LINES_MAX = 10,
     PERIOD_NS = NS_PER_SECOND,
 };
 
-/* The kinds have separate limits, so that a flood of one hides nothing of another. */
-enum failure { FAILURE_LOGIN, FAILURE_AUDITED, FAILURE_OTHER, FAILURES_COUNT };
+/* The kinds of lines that are limited. Each has its own limit, so that a flood of one hides nothing
+ * of another. */
+enum kind { FAILURE_LOGIN, FAILURE_AUDITED, FAILURE_OTHER, STARTED, SUCCEEDED, KINDS_COUNT };
 
-/* The failures of one user from one host in the current period. */
+/* The lines of one origin in the current period. */
 struct source {
     uint64_t hash, count;
-    char name[NAME_SIZE_MAX + 96]; /* "user NAME at HOST" */
+    char name[NAME_SIZE_MAX + 96]; /* "user NAME at HOST", or "user NAME, COMMAND" */
 };
 
-struct failures {
+struct sources {
     struct source sources[SOURCES_MAX];
-    unsigned sources_count;
-    uint64_t others_count; /* Those whose source has found no room. */
+    unsigned count;
+    uint64_t others_count; /* The lines whose source has found no room. */
 };
 
 /* A command whose outcome is not known yet. */
@@ -44,8 +45,9 @@ struct entry {
     struct audit_client client;
     const struct command *command;
     uint8_t database;
-    uint32_t index;             /* Within its transaction. */
-    bool has_started;           /* Its arguments have been accepted. */
+    uint32_t index;   /* Within its transaction. */
+    bool has_started; /* Its arguments have been accepted. */
+    bool has_start_line;
     struct bytes text;          /* The command, escaped and without passwords. */
     struct bytes rejected_text; /* What may be shown if the arguments are rejected. */
 };
@@ -55,7 +57,7 @@ enum coverage { COVERAGE_UNKNOWN, COVERAGE_NO, COVERAGE_YES };
 struct audit {
     enum coverage *coverage; /* By command_number. */
     struct map entries;      /* The first entry of each call, by the address of the call. */
-    struct failures failures[FAILURES_COUNT];
+    struct sources kinds[KINDS_COUNT];
     struct timer timer; /* Ends the period. */
 };
 
@@ -69,6 +71,12 @@ static bool is_named(const struct command *command, const char *names)
 static bool is_admin(const struct command *command)
 {
     return command_has_word(command->acl, BYTES_LITERAL("admin"));
+}
+
+/* Return true if the command gets a line whenever it may have had an effect. */
+static bool is_never_omitted(const struct command *command)
+{
+    return is_admin(command) || is_named(command, "flushall flushdb swapdb");
 }
 
 static bool is_covered(const struct command *command)
@@ -246,15 +254,16 @@ static void log_entry(struct clients *clients, const struct entry *entry, struct
     buf_release(&line);
 }
 
-/* ---- Failures ---- */
+/* ---- Limits ---- */
 
-static void log_count(struct clients *clients, enum failure kind, const char *source,
-                      uint64_t count)
+static void log_count(struct clients *clients, enum kind kind, const char *source, uint64_t count)
 {
     static const char *const NAMES[] = {
         [FAILURE_LOGIN] = "failed logins and commands without a login",
         [FAILURE_AUDITED] = "failed or refused audited commands",
         [FAILURE_OTHER] = "refusals by ACL",
+        [STARTED] = "started commands",
+        [SUCCEEDED] = "successful commands",
     };
 
     clients_log(clients, LOG_AUDIT,
@@ -264,18 +273,18 @@ static void log_count(struct clients *clients, enum failure kind, const char *so
 
 void audit_flush(struct clients *clients)
 {
-    for (enum failure kind = 0; kind < FAILURES_COUNT; kind++) {
-        struct failures *failures = &clients->audit->failures[kind];
-        for (unsigned i = 0; i < failures->sources_count; i++) {
-            const struct source *source = &failures->sources[i];
+    for (enum kind kind = 0; kind < KINDS_COUNT; kind++) {
+        struct sources *sources = &clients->audit->kinds[kind];
+        for (unsigned i = 0; i < sources->count; i++) {
+            const struct source *source = &sources->sources[i];
             if (source->count > SOURCE_LINES_MAX) {
                 log_count(clients, kind, source->name, source->count - SOURCE_LINES_MAX);
             }
         }
-        if (failures->others_count > 0) {
-            log_count(clients, kind, "other users and addresses", failures->others_count);
+        if (sources->others_count > 0) {
+            log_count(clients, kind, "other users and addresses", sources->others_count);
         }
-        failures->others_count = failures->sources_count = 0;
+        sources->others_count = sources->count = 0;
     }
 }
 
@@ -285,33 +294,71 @@ static void on_timer(void *context, struct timer *timer)
     audit_flush(context);
 }
 
-/* Count a failure, and return true if it gets a line of its own. */
-static bool admit_failure(struct clients *clients, enum failure kind,
-                          const struct audit_client *client)
+/* Count a line of the source `name`, and return true if it may be written. */
+static bool admit(struct clients *clients, enum kind kind, struct bytes name)
 {
-    struct failures *failures = &clients->audit->failures[kind];
-    struct bytes host = login_host_of(client->address);
-    uint64_t hash = hash_seeded(client->user, hash_seeded(host, clients->seed));
+    struct sources *sources = &clients->audit->kinds[kind];
+    uint64_t hash = hash_seeded(name, clients->seed);
     unsigned at = 0;
 
     timer_set_by(clients->timers, &clients->audit->timer,
                  clients->now.ns + (hold_is_draining(clients) ? 0 : PERIOD_NS));
-    while (at < failures->sources_count && failures->sources[at].hash != hash) {
+    while (at < sources->count && sources->sources[at].hash != hash) {
         at++;
     }
     if (at == SOURCES_MAX) {
-        failures->others_count++;
+        sources->others_count++;
         return false;
     }
-    struct source *source = &failures->sources[at];
-    if (at == failures->sources_count) {
-        struct buf name = arena_buf(&clients->arena, sizeof(source->name));
-        put_client(&name, client->user, host);
+    struct source *source = &sources->sources[at];
+    if (at == sources->count) {
         *source = (struct source){.hash = hash};
         memcpy(source->name, name.data, MIN(name.size, sizeof(source->name) - 1));
-        failures->sources_count++;
+        sources->count++;
     }
     return ++source->count <= SOURCE_LINES_MAX;
+}
+
+static bool admit_failure(struct clients *clients, enum kind kind,
+                          const struct audit_client *client)
+{
+    struct buf name;
+
+    buf_init(&name, SIZE_MAX);
+    put_client(&name, client->user, login_host_of(client->address));
+    bool is_admitted = admit(clients, kind, buf_bytes(&name));
+    buf_release(&name);
+    return is_admitted;
+}
+
+/* The source of a start or a success is the user and the command, so that its count says who has
+ * done what, from however many addresses. */
+static bool admit_command(struct clients *clients, enum kind kind, const struct entry *entry)
+{
+    struct buf name;
+
+    buf_init(&name, SIZE_MAX);
+    buf_printf(&name, "user ");
+    put_word(&name, entry->client.user, NAME_SIZE_MAX);
+    buf_printf(&name, ", %s", entry->command->name);
+    bool is_admitted = admit(clients, kind, buf_bytes(&name));
+    buf_release(&name);
+    return is_admitted;
+}
+
+/* Log the outcome of an audited command, or only count it. */
+static void log_outcome(struct clients *clients, const struct entry *entry, struct bytes outcome)
+{
+    bool is_ok = bytes_equal(outcome, BYTES_LITERAL("OK"));
+    bool may_have_effect = is_ok || memmem(outcome.data, outcome.size, "UNCERTAIN",
+                                           strlen("UNCERTAIN")) == outcome.data;
+
+    if (entry->has_start_line || (may_have_effect && is_never_omitted(entry->command)) ||
+        (is_ok ? admit_command(clients, SUCCEEDED, entry)
+               : admit_failure(clients, FAILURE_AUDITED, &entry->client))) {
+        log_entry(clients, entry, is_ok || entry->has_started ? entry->text : entry->rejected_text,
+                  outcome);
+    }
 }
 
 static struct audit_client client_of(const struct session *session)
@@ -331,9 +378,9 @@ void audit_on_rejected(const struct invocation *in)
     }
     const struct entry entry = {.client = client_of(in->session),
                                 .database = in->session->database};
-    enum failure kind = !login_is_authenticated(in->session) ? FAILURE_LOGIN
-                        : is_audited                         ? FAILURE_AUDITED
-                                                             : FAILURE_OTHER;
+    enum kind kind = !login_is_authenticated(in->session) ? FAILURE_LOGIN
+                     : is_audited                         ? FAILURE_AUDITED
+                                                          : FAILURE_OTHER;
     if (admit_failure(clients, kind, &entry.client)) {
         /* The arguments of other commands are keys and values. */
         log_entry(clients, &entry,
@@ -429,7 +476,10 @@ void audit_begin(const struct invocation *in)
 static void log_start(struct clients *clients, struct entry *entry)
 {
     entry->has_started = true;
-    log_entry(clients, entry, entry->text, BYTES_LITERAL(""));
+    entry->has_start_line = is_admin(entry->command) || admit_command(clients, STARTED, entry);
+    if (entry->has_start_line) {
+        log_entry(clients, entry, entry->text, BYTES_LITERAL(""));
+    }
 }
 
 void audit_on_started(struct clients *clients, const struct call *call)
@@ -457,16 +507,9 @@ static struct bytes error_of(const struct call *call, const struct command *comm
 
 void audit_end(const struct call *call)
 {
-    struct clients *clients = call->clients;
-
     for (struct entry *entry = take_entries(call); entry != NULL; entry = free_entry(entry)) {
-        if (!call->failed) {
-            log_entry(clients, entry, entry->text, BYTES_LITERAL("OK"));
-        } else if (entry->has_started) {
-            log_entry(clients, entry, entry->text, error_of(call, entry->command));
-        } else if (admit_failure(clients, FAILURE_AUDITED, &entry->client)) {
-            log_entry(clients, entry, entry->rejected_text, error_of(call, entry->command));
-        }
+        log_outcome(call->clients, entry,
+                    call->failed ? error_of(call, entry->command) : BYTES_LITERAL("OK"));
     }
 }
 
@@ -498,7 +541,7 @@ void audit_end_queued(const struct call *exec, const struct bytes *results)
             outcome = outcome_of(entry->command,
                                  (struct bytes){result.reply.data + 1, result.reply.size - 1});
         }
-        log_entry(exec->clients, entry, entry->text, outcome);
+        log_outcome(exec->clients, entry, outcome);
     }
 }
 
@@ -509,9 +552,11 @@ void audit_on_script_attempt(struct clients *clients, const struct command *comm
 {
     char text[128];
 
-    snprintf(text, sizeof(text), "audit: a script, db %u: %s -> attempted", database,
-             command->name);
-    clients_log(clients, LOG_AUDIT, text);
+    snprintf(text, sizeof(text), "a script, db %u: %s", database, command->name);
+    if (admit(clients, STARTED, bytes_of(text))) {
+        clients_log(clients, LOG_AUDIT,
+                    arena_printf(&clients->arena, "audit: %s -> attempted", text));
+    }
 }
 
 static void log_script_call(struct clients *clients, const struct audit_client *client,

@@ -4,9 +4,10 @@
  *     audit: user NAME at ADDRESS, db N: COMMAND               has started, and will take time
  *     audit: user NAME at ADDRESS, db N: COMMAND -> OUTCOME    OK, or the error
  *
- * Every command of the category @admin is audited unless it is known to change nothing. A command
- * that has started or succeeded is always logged. Anybody can cause a failure without effect, so
- * each source may log ten of those in a second, and the rest are logged as a count.
+ * Every command of the category @admin is audited unless it is known to change nothing. Such a
+ * command, FLUSHALL, FLUSHDB and SWAPDB are always logged if they may have had an effect. A user
+ * with few permissions can cause all other lines, so each source may log ten of a kind in a second,
+ * and the rest are logged as a count. A command whose start has a line also gets one for its end.
  *
  * Passwords, their hashes and the proof of RF.JOIN are replaced by "(redacted)". So are rejected
  * arguments and unknown user names, which may be misplaced passwords. Pure. */

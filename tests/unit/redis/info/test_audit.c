@@ -180,7 +180,56 @@ TEST(a_flood_of_failures_is_counted_and_hides_nothing_else)
 }
 END_TEST
 
-UNIT_MAIN(commands_that_change_much_are_logged_with_their_outcome,
+/* Run `command` 100 times in a transaction of `client`, and return the lines of that second. */
+static const char *lines_of_transaction(struct fake *fake, uint64_t client, const char *command)
+{
+    (void)take_lines(fake);
+    (void)fake_ask(fake, client, "MULTI");
+    for (unsigned i = 0; i < 100; i++) {
+        expect_of(fake, client, command, "+QUEUED\r\n");
+    }
+    (void)fake_ask(fake, client, "EXEC");
+    fake->now.ns += 60ULL * 1000000000;
+    timers_run(fake->clients->timers, fake->now);
+    fake->now.ns += 1000000000;
+    timers_run(fake->clients->timers, fake->now);
+    return take_lines(fake);
+}
+
+TEST(a_restricted_user_gets_few_lines_whether_its_commands_fail_or_succeed)
+{
+    struct fake *fake = fake_with_app();
+
+    const char *lines = lines_of_transaction(fake, 2, "FUNCTION LOAD x");
+    ck_assert_uint_eq(count_of(lines, "FUNCTION LOAD x\n"), 10);
+    ck_assert_uint_eq(count_of(lines, "FUNCTION LOAD x -> ERR"), 20);
+    ck_assert_ptr_nonnull(strstr(lines, "user app at 127.0.0.1: 80 more failed or refused"));
+    lines = lines_of_transaction(fake, 2, "FUNCTION FLUSH");
+    ck_assert_uint_eq(count_of(lines, "FUNCTION FLUSH -> OK"), 20);
+    ck_assert_ptr_nonnull(strstr(lines, "user app, function|flush: 80 more successful commands"));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(no_successful_flush_or_admin_command_is_omitted)
+{
+    struct fake *fake = fake_with_app();
+
+    (void)take_lines(fake);
+    for (unsigned i = 0; i < 100; i++) {
+        (void)fake_ask(fake, 1, "FLUSHDB x\r\nFLUSHDB\r\nSLOWLOG RESET");
+    }
+    const char *lines = take_lines(fake);
+    ck_assert_uint_eq(count_of(lines, "FLUSHDB x -> ERR"), 10);
+    ck_assert_uint_eq(count_of(lines, "FLUSHDB -> OK"), 100);
+    ck_assert_uint_eq(count_of(lines, "SLOWLOG RESET -> OK"), 100);
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(a_restricted_user_gets_few_lines_whether_its_commands_fail_or_succeed,
+          no_successful_flush_or_admin_command_is_omitted,
+          commands_that_change_much_are_logged_with_their_outcome,
           the_outcome_is_logged_after_the_client_has_left, refusals_are_logged_without_keys,
           no_line_has_a_password, arguments_can_neither_forge_a_line_nor_push_a_rule_out_of_it,
           a_flood_of_failures_is_counted_and_hides_nothing_else)
