@@ -8,9 +8,10 @@ struct options_tls;
 
 /* Lets CONFIG SET apply new TLS options, whose files only the shell can read. */
 struct tls_loader {
-    /* Use `options` for new connections. Return false, change nothing, and append at most 1024
-     * bytes to `error` if a file is unusable. NULL where there is no shell. */
-    bool (*load)(void *context, const struct options_tls *options, struct buf *error);
+    /* Use `options` for new connections, unless `is_trial`. Return false, change nothing, and
+     * append at most 1024 bytes to `error` if a file is unusable. NULL where there is no shell. */
+    bool (*load)(void *context, const struct options_tls *options, bool is_trial,
+                 struct buf *error);
     void *context;
 };
 

@@ -111,18 +111,22 @@ void tls_reload_now(struct tls_reload *reload)
     }
 }
 
-bool tls_reload_with(void *context, const struct options_tls *options, struct buf *error)
+bool tls_reload_with(void *context, const struct options_tls *options, bool is_trial,
+                     struct buf *error)
 {
     struct tls_reload *reload = context;
+    struct certificate copy = certificate_copy(&reload->certificate);
     char text[TLS_ERROR_SIZE];
+    bool is_loaded = certificate_load(is_trial ? &copy : &reload->certificate, options, text);
 
-    if (!certificate_load(&reload->certificate, options, text)) {
+    certificate_release(&copy);
+    if (!is_loaded) {
         buf_printf(error, "%s", text);
-        return false;
+    } else if (!is_trial) {
+        reload->is_job_obsolete = true;
+        log_certificate(reload, "reloaded tls-cert-file");
     }
-    reload->is_job_obsolete = true;
-    log_certificate(reload, "reloaded tls-cert-file");
-    return true;
+    return is_loaded;
 }
 
 void tls_reload_tick(struct tls_reload *reload)

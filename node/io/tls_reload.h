@@ -42,7 +42,7 @@ void tls_reload_release(struct tls_reload *reload);
 /* Start to read the current files again, and later log the outcome. */
 void tls_reload_now(struct tls_reload *reload);
 /* Switch to other options; this is the `load` of a struct tls_loader for a struct tls_reload. */
-MUST_CHECK bool tls_reload_with(void *context, const struct options_tls *options,
+MUST_CHECK bool tls_reload_with(void *context, const struct options_tls *options, bool is_trial,
                                 struct buf *error);
 /* Reload changed files, and warn once a day if the certificate expires within two weeks. Call once
  * a second. */

@@ -21,7 +21,7 @@
 
 enum {
     USERS_DATABASE = 19, /* An internal database: see key_is_internal. */
-    /* The limit of the catalog is max-value-bytes, within these bounds. */
+    /* The limit of the users in the catalog is max-value-bytes, within these bounds. */
     CATALOG_LIMIT_MIN = 256 * 1024,
     CATALOG_LIMIT_MAX = 4 * 1024 * 1024,
 };
@@ -55,8 +55,9 @@ static struct change change_decode(struct reader *in)
 /* Write to the empty buffer `next` the result of CONFIG SET or RF.CONFIG RESET, whose names and
  * values have been checked. The value of `requirepass` is a rule for the user "default", and the
  * settings record only that there is a password. */
-static void change_settings(const struct acl *acl, struct bytes base, const struct bytes *argv,
-                            uint32_t argc, struct buf *next, struct buf *error)
+static void change_settings(const struct data_host *host, struct bytes base,
+                            const struct bytes *argv, uint32_t argc, struct buf *next,
+                            struct buf *error)
 {
     uint32_t step = bytes_equal_nocase(argv[1], "set") ? 2 : 1;
     const struct bytes *password = NULL;
@@ -80,7 +81,11 @@ static void change_settings(const struct acl *acl, struct bytes base, const stru
                                       *password};
         struct buf before = *next;
         buf_init(next, before.size_max);
-        (void)acl_catalog_set_user(acl, buf_bytes(&before), rules, ARRAY_COUNT(rules), next, error);
+        (void)acl_catalog_set_user(host->acl, buf_bytes(&before), rules, ARRAY_COUNT(rules), next,
+                                   error);
+        if (host->options->requirepass[0] != '\0') {
+            buf_clear(error); /* A command that removes the password removes that one too. */
+        }
         buf_release(&before);
     }
 }
@@ -106,13 +111,13 @@ static struct change change_catalog(const struct data_host *host, struct bytes b
     if (is_delete && error.size == 0) {
         deleted_count = acl_catalog_delete_users(host->acl, base, argv + 2, argc - 2, &next);
     } else if (bytes_equal_nocase(argv[1], "setuser")) {
-        (void)acl_catalog_set_user(host->acl, base, argv + 2, argc - 2, &next, &error);
+        if (acl_catalog_set_user(host->acl, base, argv + 2, argc - 2, &next, &error) &&
+            next.size > MAX(limit + acl_catalog_settings(base).size, (uint64_t)base.size)) {
+            buf_printf(&error, "the rules of all users together would exceed %llu bytes",
+                       (unsigned long long)limit);
+        }
     } else if (!is_delete) {
-        change_settings(host->acl, base, argv, argc, &next, &error);
-    }
-    if (!is_delete && error.size == 0 && next.size > MAX(limit, (uint64_t)base.size)) {
-        buf_printf(&error, "the rules of all users together would exceed %llu bytes",
-                   (unsigned long long)limit);
+        change_settings(host, base, argv, argc, &next, &error);
     }
     change_encode((struct change){deleted_count, buf_bytes(&error),
                                   error.size == 0 ? buf_bytes(&next) : base},
@@ -155,10 +160,11 @@ void apply_catalog_change(struct data_call *call)
 
 /* The state of a call. */
 struct request {
-    bool is_partly_applied; /* See struct settings_change. */
     bool revokes;
     uint32_t deleted_count;
     struct buf args, error;
+    struct buf local; /* See struct settings_change. */
+    void (*apply_local)(struct clients *clients, struct bytes local);
 };
 
 static void release_request(struct call *call)
@@ -167,6 +173,7 @@ static void release_request(struct call *call)
 
     buf_release(&request->args);
     buf_release(&request->error);
+    buf_release(&request->local);
 }
 
 static void finish(struct call *call)
@@ -247,14 +254,12 @@ static struct bytes failure_text(const struct call *call, enum outcome outcome)
 /* Reply to a call that has not made a new catalog. */
 static void fail_unchanged(struct call *call, enum outcome outcome)
 {
-    const struct request *request = call->state;
-
-    if (outcome == OUTCOME_CLIENT_LEFT && !request->is_partly_applied) {
+    if (outcome == OUTCOME_CLIENT_LEFT) {
         struct reply reply = call_reply(call);
         outcome_reply_txn_error(&reply, call->clients, &(struct txn_result){.outcome = outcome});
         finish(call);
     } else {
-        fail(call, failure_text(call, request->is_partly_applied ? OUTCOME_UNCERTAIN : outcome));
+        fail(call, failure_text(call, outcome));
     }
 }
 
@@ -266,6 +271,9 @@ static void share(struct call *call, struct change change)
 
     request->deleted_count = change.deleted_count;
     buf_put_bytes(&request->error, change.error);
+    if (change.error.size == 0 && request->local.size > 0) {
+        request->apply_local(call->clients, buf_bytes(&request->local));
+    }
     struct cluster_query query = {CLUSTER_QUERY_SHARE_USERS, .catalog = change.catalog};
     operation_query(call, query, on_shared, &(struct users_shared){.has_majority = false});
 }
@@ -386,13 +394,15 @@ static void start_transaction(struct invocation *in, const struct bytes *argv, u
 }
 
 static enum run start(struct invocation *in, const struct bytes *argv, uint32_t argc,
-                      struct request first)
+                      struct request first, struct bytes local)
 {
     struct request *request = call_set_state(in->call, mem_alloc(sizeof(first)), release_request);
 
     *request = first;
     buf_init(&request->args, SIZE_MAX);
     buf_init(&request->error, SIZE_MAX);
+    buf_init(&request->local, SIZE_MAX);
+    buf_put_bytes(&request->local, local);
     in->session->changes_users = true;
     if (clients_view(in->clients)->agreed->feature_level < FEATURE_LEVEL_3_0) {
         start_transaction(in, argv, argc);
@@ -462,7 +472,8 @@ enum run run_acl_change(struct invocation *in)
         argv[i] = without_password(&in->clients->arena, argv[i]);
     }
     return start(in, argv, in->argc,
-                 (struct request){.revokes = is_revocation(host.acl, argv, in->argc)});
+                 (struct request){.revokes = is_revocation(host.acl, argv, in->argc)},
+                 BYTES_LITERAL(""));
 }
 
 enum run users_change_settings(struct invocation *in, const struct settings_change *change)
@@ -482,10 +493,9 @@ enum run users_change_settings(struct invocation *in, const struct settings_chan
         argv[argc++] = PASSWORD_NAME;
         argv[argc++] = without_password(arena, bytes_of(rule));
     }
-    return start(
-        in, argv, argc,
-        (struct request){.is_partly_applied = change->is_partly_applied,
-                         .revokes = change->password != NULL && change->password[0] != '\0'});
+    struct request request = {.revokes = change->password != NULL && change->password[0] != '\0',
+                              .apply_local = change->apply_local};
+    return start(in, argv, argc, request, change->local);
 }
 
 /* ---- Open connections ---- */

@@ -26,9 +26,12 @@ struct settings_change {
     /* Checked names, each with its value for CONFIG SET, and alone for RF.CONFIG RESET. */
     const struct bytes *words;
     uint32_t words_count;
-    bool resets;            /* The change is that of RF.CONFIG RESET. */
-    const char *password;   /* If not NULL: the only password of "default", or "" for none. */
-    bool is_partly_applied; /* The command has changed this node, so any failure is -UNCERTAIN. */
+    bool resets;          /* The change is that of RF.CONFIG RESET. */
+    const char *password; /* If not NULL: the only password of "default", or "" for none. */
+    /* The part of the command that concerns only this node. Unless it is empty, it is passed to
+     * `apply_local` once the catalog has changed. */
+    struct bytes local;
+    void (*apply_local)(struct clients *clients, struct bytes local);
 };
 
 /* Return true if the catalog can be changed now. Otherwise reply with -TRYAGAIN. */

@@ -358,7 +358,7 @@ TEST(a_setting_of_the_cluster_applies_only_after_its_commit)
 
     fake->txn_outcome = OUTCOME_NO_QUORUM;
     expect_prefix(fake, "CONFIG SET timeout 5", "-TRYAGAIN");
-    expect_prefix(fake, "CONFIG SET timeout 5 hedge-ms 7", "-UNCERTAIN");
+    expect_prefix(fake, "CONFIG SET timeout 5 hedge-ms 7", "-TRYAGAIN");
     ck_assert_uint_eq(fake->options.client_idle_s, 0);
     fake->txn_outcome = OUTCOME_DONE;
     expect(fake, "CONFIG SET client-output-buffer-limit \"normal 256mb 0 0\" masterauth p",

@@ -689,6 +689,66 @@ TEST(a_password_that_the_cluster_has_refused_changes_no_node)
     fake_free(fake);
 }
 
+TEST(config_set_changes_this_node_only_if_the_cluster_accepts_the_rest)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->txn_outcome = OUTCOME_NO_QUORUM;
+    expect_prefix(fake, "CONFIG SET hedge-ms 70 timeout 5", "-TRYAGAIN");
+    expect(fake, "CONFIG GET hedge-ms", "*2\r\n$8\r\nhedge-ms\r\n$2\r\n50\r\n");
+
+    fake->txn_outcome = OUTCOME_DONE;
+    fake->later = true;
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    expect(fake, "CONFIG SET hedge-ms 70 timeout 5", "");
+    expect_of(fake, 2, "CONFIG SET log-level error", "+OK\r\n");
+    fake->later = false;
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n");
+    expect(fake, "CONFIG GET hedge-ms", "*2\r\n$8\r\nhedge-ms\r\n$2\r\n70\r\n");
+    expect(fake, "CONFIG GET timeout", "*2\r\n$7\r\ntimeout\r\n$1\r\n5\r\n");
+    expect(fake, "CONFIG GET log-level", "*2\r\n$9\r\nlog-level\r\n$5\r\nerror\r\n");
+    fake_free(fake);
+}
+
+TEST(a_configured_password_is_removed_together_with_that_of_the_cluster)
+{
+    struct fake *fake = fake_new(1);
+
+    snprintf(fake->options.requirepass, sizeof(fake->options.requirepass), "p");
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    expect(fake, "AUTH p\r\nCONFIG SET requirepass q", "+OK\r\n+OK\r\n");
+    fake->txn_outcome = OUTCOME_NO_QUORUM;
+    expect_prefix(fake, "CONFIG SET requirepass \"\"", "-TRYAGAIN");
+    ck_assert_str_eq(fake->clients->options->requirepass, "p");
+    fake->txn_outcome = OUTCOME_DONE;
+    expect(fake, "CONFIG SET requirepass \"\"", "+OK\r\n");
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    expect_of(fake, 2, "PING", "+PONG\r\n");
+    fake_free(fake);
+}
+
+TEST(users_at_their_limit_leave_room_for_settings)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    unsigned count = 0;
+
+    fake->options.max_value_bytes = 256 * 1024;
+    for (int size = 32768; size > 0; size /= 2) {
+        while (fake_ask(fake, 1,
+                        arena_printf(&fake->kept, "ACL SETUSER u%u ~%0*d", count, size, 0))[0] ==
+               '+') {
+            count++;
+        }
+    }
+    expect_prefix(fake, "ACL SETUSER one-more", "-ERR the rules of all users together");
+    expect(fake, "CONFIG SET hedge-ms 70 timeout 5 slowlog-max-len 9 slowlog-log-slower-than 9",
+           "+OK\r\n");
+    expect(fake, "CONFIG GET timeout", "*2\r\n$7\r\ntimeout\r\n$1\r\n5\r\n");
+    fake_free(fake);
+}
+
 TEST(names_and_rules_of_users_may_be_long)
 {
     static char line[61000];
@@ -855,7 +915,10 @@ TEST(a_pause_that_other_members_would_ignore_is_refused)
     fake_free(fake);
 }
 
-UNIT_MAIN(a_pause_that_other_members_would_ignore_is_refused, rf_commands_do_not_bypass_acls,
+UNIT_MAIN(a_configured_password_is_removed_together_with_that_of_the_cluster,
+          config_set_changes_this_node_only_if_the_cluster_accepts_the_rest,
+          users_at_their_limit_leave_room_for_settings,
+          a_pause_that_other_members_would_ignore_is_refused, rf_commands_do_not_bypass_acls,
           a_disabled_user_and_forbidden_waits_are_closed,
           the_catalog_has_no_password_and_overrides_the_configuration,
           deferred_commands_are_checked_against_acls_again,
