@@ -128,6 +128,7 @@ class Copies:
                 f"the follower into {name}",
                 self.path(f"{name}.log"),
                 lambda node: [
+                    *("env", "RINGFORT_RETRY_S=86400"),  # A script may take the quorums away for any time.
                     *follow_command(self.cluster.nodes[0].binary),
                     "-p",
                     str(port),

@@ -6,6 +6,7 @@
 #include "cli/backup/inspect.h"
 #include "cli/backup/restore.h"
 #include "cli/backup/times.h"
+#include "client/interrupt.h"
 #include "client/target.h"
 
 #include <inttypes.h>
@@ -28,24 +29,6 @@ struct request {
     struct layers layers;
 };
 
-static volatile sig_atomic_t is_interrupted;
-
-static void on_signal(int number)
-{
-    (void)number;
-    is_interrupted = 1;
-}
-
-/* Let the subcommand end in order. A second signal ends the process at once. */
-static void catch_signals(void)
-{
-    const struct sigaction action = {.sa_handler = on_signal,
-                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
-
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)sigaction(SIGTERM, &action, NULL);
-}
-
 /* Parse a command line whose only operand is a path. Return false after printing an error. */
 static bool request_parse(struct request *request, const struct syntax *syntax, int count,
                           char **arguments)
@@ -56,7 +39,6 @@ static bool request_parse(struct request *request, const struct syntax *syntax, 
         return false;
     }
     request->cluster.subcommand = syntax->subcommand;
-    request->cluster.is_interrupted = &is_interrupted;
     request->cluster.host = target->host;
     request->cluster.port = target->port;
     request->cluster.client = target->options;
@@ -77,9 +59,6 @@ static bool request_open(struct request *request, const char *name)
     request->location = location_new(&(struct location_options){
         request->cluster.subcommand, name, request->key_path, request->allows_unauthenticated});
     layers_init(&request->layers, request->location);
-    if (request->location != NULL) {
-        location_watch(request->location, &is_interrupted);
-    }
     return request->location != NULL;
 }
 
@@ -260,7 +239,7 @@ int backup_main(int count, char **arguments)
                  : shows_users ? inspect_users(&request.layers, request.at_ms)
                                : inspect_verify(&request.layers, request.at_ms, &findings));
     } else if (is_ok) {
-        catch_signals();
+        interrupt_catch();
         options.cluster = request.cluster;
         options.location = request.location;
         is_ok = check_export_path("backup", options.export_path) && backup_run(&options);
@@ -483,7 +462,7 @@ int export_main(int count, char **arguments)
                         "need --from\n");
         return EXIT_USAGE;
     }
-    catch_signals();
+    interrupt_catch();
     const struct dump_options options = {.cluster = request.cluster,
                                          .verb = "exporting",
                                          .data_path = request.path,

@@ -3,8 +3,9 @@
 #include "base/json.h"
 #include "cli/bench/generator.h"
 #include "cli/bench/options.h"
+#include "client/clock.h"
+#include "client/interrupt.h"
 #include "client/target.h"
-#include "node/io/process.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>
@@ -25,13 +26,6 @@ struct bench {
     struct results *results;
     FILE *log; /* Of --latency-log, or NULL. */
 };
-
-static volatile sig_atomic_t interrupted;
-
-static void on_interrupt(int number)
-{
-    interrupted = number;
-}
 
 static void print_progress(const struct generator_progress *progress)
 {
@@ -102,7 +96,6 @@ static bool connect_all(struct bench *bench)
 static void run_plan(struct bench *bench, struct generator_plan plan)
 {
     plan.timeout_ns = (uint64_t)(bench->options.timeout_s * 1e9);
-    plan.interrupted = &interrupted;
     plan.report = bench->options.quiet ? NULL : print_progress;
     results_release(bench->results);
     results_init(bench->results);
@@ -133,7 +126,7 @@ static bool run_pass(struct bench *bench, enum workload_operation operation, uin
         fprintf(stderr, "ringfort bench: %s stopped after %llu of %llu keys: %s\n", action,
                 (unsigned long long)bench->results->all.count, count,
                 bench->results->failed > 0 ? bench->results->errors[0].example
-                : interrupted              ? "interrupted"
+                : interrupt_is_requested() ? "interrupted"
                                            : "no connection is left");
     }
     return bench->results->all.count == count;
@@ -190,17 +183,15 @@ static bool measure(struct bench *bench)
 static bool run(struct bench *bench)
 {
     const struct bench_options *options = &bench->options;
-    /* The first Ctrl-C ends the current phase, and a second one ends the process. */
-    struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND};
 
     if (!connect_all(bench)) {
         return false;
     }
-    sigaction(SIGINT, &action, NULL);
+    interrupt_catch(); /* Ctrl-C ends the current phase. */
     bool is_ok = options->preload_from == BENCH_UNSET ||
                  run_pass(bench, WORKLOAD_WRITE, options->preload_from);
     is_ok = is_ok && (options->requests == 0 || measure(bench));
-    interrupted = 0;
+    interrupt_clear();
     return (!options->cleanup || run_pass(bench, WORKLOAD_DELETE, 0)) && is_ok;
 }
 
@@ -239,7 +230,7 @@ int bench_main(int count, char **arguments)
             arena_alloc_zero(&arena, bench.options.connections * sizeof(*bench.connections));
         bench.results = arena_alloc_zero(&arena, sizeof(*bench.results));
         workload_init(&bench.workload, &bench.options.workload,
-                      process_now_ms() << 22 | (uint64_t)getpid());
+                      clock_now_ms() << 22 | (uint64_t)getpid());
         status = run_with_log(&bench, &arena) ? 0 : 1;
         for (unsigned i = 0; i < bench.options.connections; i++) {
             redis_client_free(bench.connections[i]);

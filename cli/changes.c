@@ -1,6 +1,7 @@
 #include "cli/changes.h"
 
 #include "cli/changes/line.h"
+#include "client/interrupt.h"
 #include "client/progress.h"
 #include "client/target.h"
 
@@ -8,6 +9,7 @@
 #include <fcntl.h>
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -33,14 +35,6 @@ struct changes {
     struct change range;
     char reason[16];
 };
-
-static volatile sig_atomic_t is_interrupted;
-
-static void on_signal(int number)
-{
-    (void)number;
-    is_interrupted = 1;
-}
 
 /* ---- The output ---- */
 
@@ -137,7 +131,7 @@ static bool print_changes(struct changes *changes)
 {
     struct consumer_batch batch = {.changes_count = 1, .pending_count = 1};
 
-    while (!is_interrupted && !(changes->stops_when_idle && batch.pending_count == 0)) {
+    while (!interrupt_is_requested() && !(changes->stops_when_idle && batch.pending_count == 0)) {
         unsigned block_ms = changes->stops_when_idle && batch.changes_count > 0 ? 0 : BLOCK_MS;
         if (!consumer_read(changes->consumer, block_ms, (struct change_visitor){visit, changes},
                            &batch) ||
@@ -246,9 +240,6 @@ static bool parse_arguments(struct changes *changes, int count, char **arguments
 
 int changes_main(int count, char **arguments)
 {
-    /* A second signal ends the process at once. */
-    const struct sigaction action = {.sa_handler = on_signal,
-                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
     struct changes changes = {0};
 
     if (!parse_arguments(&changes, count, arguments)) {
@@ -263,15 +254,9 @@ int changes_main(int count, char **arguments)
                                                 .saves_position = changes.temporary_name[0] == '\0',
                                                 .wants_siblings = changes.wants_siblings,
                                                 .value_size_max = VALUE_SIZE_MAX,
-                                                .progress = &changes.progress,
-                                                .is_interrupted = &is_interrupted});
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)sigaction(SIGTERM, &action, NULL);
-    /* A shell repeats SIGHUP when its terminal closes. Under nohup, the signal stays ignored. */
-    if (signal(SIGHUP, SIG_IGN) != SIG_IGN) {
-        (void)sigaction(SIGHUP,
-                        &(struct sigaction){.sa_handler = on_signal, .sa_flags = SA_RESTART}, NULL);
-    }
+                                                .progress = &changes.progress});
+    interrupt_catch();
+    interrupt_catch_hangup();
     signal(SIGPIPE, SIG_IGN); /* A temporary consumer is deleted when the reader has gone. */
     buf_init(&changes.lines, SIZE_MAX);
     bool is_done = changes.consumer != NULL && (changes.lists     ? list(&changes)

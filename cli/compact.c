@@ -1,11 +1,12 @@
 #include "cli/compact.h"
 
+#include "client/clock.h"
+#include "client/interrupt.h"
 #include "client/progress.h"
+#include "client/retry.h"
 #include "client/target.h"
-#include "node/io/process.h"
 
 #include <hiredis/hiredis.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -16,14 +17,6 @@ struct report {
     char state[STATE_SIZE];
     uint64_t done_bytes, total_bytes, freed_bytes;
 };
-
-static volatile sig_atomic_t is_interrupted;
-
-static void on_signal(int number)
-{
-    (void)number;
-    is_interrupted = 1;
-}
 
 /* Return whether `reply` is an array. If not, print the error and free the reply. */
 static bool expect_array(redisReply *reply, const struct redis_client *redis, const char *label)
@@ -63,7 +56,10 @@ static bool follow(struct redis_client *redis, const char *label, struct report 
     struct progress progress = {0};
 
     progress_begin(&progress);
-    for (const char *action = "START";; action = is_interrupted ? "CANCEL" : "STATUS") {
+    for (struct retry retry = retry_begin(POLL_MS, RETRY_FOREVER); retry_next(&retry);) {
+        const char *action = retry.attempts == 1        ? "START"
+                             : interrupt_is_requested() ? "CANCEL"
+                                                        : "STATUS";
         redisReply *reply = redis_client_command(redis, "RF.COMPACT %s", action);
         if (reply == NULL || reply->type != REDIS_REPLY_ARRAY) {
             progress_clear(&progress);
@@ -74,12 +70,12 @@ static bool follow(struct redis_client *redis, const char *label, struct report 
         report_parse(reply, report);
         freeReplyObject(reply);
         if (strcmp(report->state, "running") != 0) {
-            progress_clear(&progress);
-            return true;
+            break;
         }
         progress_update(&progress, label, 0, report->done_bytes, report->total_bytes);
-        process_sleep_ms(POLL_MS);
     }
+    progress_clear(&progress);
+    return true;
 }
 
 static const char *failure_of(const struct report *report)
@@ -97,7 +93,9 @@ static const char *failure_of(const struct report *report)
  * Return false if it must be asked again once it serves. */
 static bool discard_flushed(struct redis_client *redis, const char *label)
 {
-    for (bool is_first = true; !is_interrupted; is_first = false) {
+    struct retry retry = retry_begin(POLL_MS, RETRY_FOREVER);
+
+    while (retry_next(&retry) && !interrupt_is_requested()) {
         redisReply *reply = redis_client_command(redis, "RF.FLUSHED DISCARD");
         bool has_more = reply != NULL && reply->type == REDIS_REPLY_STRING && reply->str[0] != 0;
         if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
@@ -109,10 +107,9 @@ static bool discard_flushed(struct redis_client *redis, const char *label)
         if (!has_more) {
             return !is_postponed;
         }
-        if (is_first) {
+        if (retry.attempts == 1) {
             fprintf(stderr, "%s: deleting the keys that were kept for undo-flush\n", label);
         }
-        process_sleep_ms(POLL_MS);
     }
     return true;
 }
@@ -121,7 +118,7 @@ static bool discard_flushed(struct redis_client *redis, const char *label)
 static bool compact_member(struct target target, const struct cluster_member *member)
 {
     struct redis_client *redis = target_connect_member(&target, member);
-    uint64_t began_ms = process_now_ms();
+    uint64_t began_ms = clock_now_ms();
     char label[LABEL_SIZE];
     struct report report;
 
@@ -140,7 +137,7 @@ static bool compact_member(struct target target, const struct cluster_member *me
         return false;
     }
     printf("%s: compacted in %.1f s, %.1f MB freed\n", label,
-           (double)(process_now_ms() - began_ms) / 1000, (double)report.freed_bytes / MEGABYTE);
+           (double)(clock_now_ms() - began_ms) / 1000, (double)report.freed_bytes / MEGABYTE);
     fflush(stdout);
     return has_discarded ||
            flags_refuse("compact", "%s: repeat this command once the node serves", label);
@@ -156,7 +153,7 @@ static bool compact_members(const struct target *target, bool is_all)
         return false;
     }
     size_t count = cluster.count;
-    for (size_t i = 0; i < count && !is_interrupted; i++) {
+    for (size_t i = 0; i < count && !interrupt_is_requested(); i++) {
         compacted += compact_member(*target, &cluster.members[i]);
     }
     cluster_client_release(&cluster);
@@ -168,9 +165,6 @@ static bool compact_members(const struct target *target, bool is_all)
 
 int compact_main(int count, char **arguments)
 {
-    /* A second signal ends the process at once. */
-    const struct sigaction action = {.sa_handler = on_signal,
-                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
     bool is_all = false;
     const struct flag flags[] = {{"--all", .is_set = &is_all}, {0}};
     struct target target = {0};
@@ -178,7 +172,6 @@ int compact_main(int count, char **arguments)
     if (!target_parse(&target, &(struct syntax){"compact", .flags = flags}, &count, arguments)) {
         return 2;
     }
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)sigaction(SIGTERM, &action, NULL);
+    interrupt_catch();
     return compact_members(&target, is_all) ? 0 : 1;
 }

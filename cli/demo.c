@@ -4,11 +4,11 @@
 #include "cli/demo_config.h"
 #include "cli/demo_link.h"
 #include "cli/supervisor.h"
+#include "client/clock.h"
 #include "config/parse.h"
 #include "config/secret.h"
 #include "node/io/config_file.h"
 #include "node/io/memory_budget.h"
-#include "node/io/process.h"
 #include "node/io/server.h"
 
 #include <arpa/inet.h>
@@ -379,7 +379,7 @@ static void report_early_exit(const struct demo *demo, unsigned number)
 static bool wait_until_serving(struct demo *demo, bool *interrupted)
 {
     unsigned limit_ms = DEMO_START_MS * demo->config.layout.regions_count;
-    uint64_t until_ms = process_now_ms() + limit_ms;
+    uint64_t until_ms = clock_now_ms() + limit_ms;
 
     for (unsigned index = 0; index < demo->config.layout.nodes_count && !*interrupted;) {
         bool serves = probe(demo, index);
@@ -390,7 +390,7 @@ static bool wait_until_serving(struct demo *demo, bool *interrupted)
             report_early_exit(demo, (unsigned)ended + 1);
             return false;
         }
-        if (!serves && process_now_ms() >= until_ms) {
+        if (!serves && clock_now_ms() >= until_ms) {
             fprintf(stderr, "ringfort demo: n%u is not ready after %u s: %s\n", index + 1,
                     limit_ms / 1000, demo->reason);
             print_log_tail(demo, index + 1);
@@ -543,11 +543,11 @@ static int demo_run(struct demo *demo)
         !supervisor_init(&demo->supervisor, "demo", demo->config.layout.nodes_count)) {
         return 1;
     }
-    uint64_t begin_ms = process_now_ms();
+    uint64_t begin_ms = clock_now_ms();
     bool interrupted = false;
     int status = 1;
     if (nodes_start(demo) && wait_until_serving(demo, &interrupted)) {
-        print_banner(demo, process_now_ms() - begin_ms);
+        print_banner(demo, clock_now_ms() - begin_ms);
         status = watch(demo);
     } else if (interrupted) {
         status = 0;

@@ -1,5 +1,6 @@
 #include "cli/demo_link.h"
 
+#include "client/clock.h"
 #include "client/target.h"
 #include "node/io/socket.h"
 #include "node/io/udp.h"
@@ -131,7 +132,7 @@ static void packet_send(struct end *to, struct bytes bytes)
 
     *packet = (struct packet){.end = to, .size = bytes.size};
     if (to->port->is_delayed) {
-        packet->due_ns = uv_hrtime() + link->layout.round_trip_ms * 500000ULL;
+        packet->due_ns = clock_now_ns() + link->layout.round_trip_ms * 500000ULL;
     }
     memcpy(packet->data, bytes.data, bytes.size);
     to->in_flight += bytes.size;
@@ -166,7 +167,7 @@ static uint64_t deliver(struct list *packets, uint64_t now_ns)
 static void on_iteration_end(void *context)
 {
     struct demo_link *link = context;
-    uint64_t now_ns = uv_hrtime(), next_ns = UINT64_MAX;
+    uint64_t now_ns = clock_now_ns(), next_ns = UINT64_MAX;
 
     for (size_t i = 0; i < ARRAY_COUNT(link->packets); i++) {
         uint64_t due_ns = deliver(&link->packets[i], now_ns);

@@ -9,13 +9,14 @@
 #include "cli/follower/work_list.h"
 #include "cli/import/applier.h"
 #include "cli/import/replication/expiries.h"
+#include "client/clock.h"
+#include "client/interrupt.h"
 #include "client/target.h"
 #include "redis/rdb/file.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -39,14 +40,6 @@ struct import {
     struct expiries expiries;
     bool was_link_up;
 };
-
-static volatile sig_atomic_t is_interrupted;
-
-static void on_signal(int number)
-{
-    (void)number;
-    is_interrupted = 1;
-}
 
 /* ---- Arguments ---- */
 
@@ -170,7 +163,7 @@ static void on_tick(void *context)
 {
     struct import *import = context;
 
-    if (is_interrupted && import->applier == NULL) {
+    if (interrupt_is_requested() && import->applier == NULL) {
         loader_stop(import->loader, "interrupted before the snapshot was loaded completely");
     } else if (import->link != NULL) {
         source_link_poll(import->link, 0);
@@ -300,7 +293,7 @@ static bool load_snapshot(struct import *import, struct rdb_import *rdb)
                                                .on_expiry = import->follows ? on_expiry : NULL,
                                                .context = &import->expiries,
                                                .keeps_libraries = import->keeps};
-    uint64_t began_ms = progress_now_ms();
+    uint64_t began_ms = clock_now_ms();
     const char *problem = rdb_import_verify(rdb, import->loader);
     struct rdb_import_counts counts = {0};
 
@@ -318,7 +311,7 @@ static bool load_snapshot(struct import *import, struct rdb_import *rdb)
     }
     uint64_t kept_count = loader_kept_count(import->loader);
     counts.keys -= MIN(kept_count, counts.keys);
-    double seconds = (double)(progress_now_ms() - began_ms + 1) / 1000;
+    double seconds = (double)(clock_now_ms() - began_ms + 1) / 1000;
     printf("%s %" PRIu64 " keys and %" PRIu64
            " function libraries in %.1f s (%.0f keys/s); skipped %" PRIu64 " expired keys.\n",
            loader_failures_count(import->loader) == 0 ? "Imported" : "Sent", counts.keys,
@@ -346,7 +339,7 @@ static bool follow(struct import *import, uint64_t database)
     printf("Following %s. Stop with Ctrl-C.\n", import->name);
     (void)fflush(stdout);
     while (loader_tick(import->loader) && applier_offset(import->applier) < stop_offset) {
-        bool is_stopping = is_interrupted;
+        bool is_stopping = interrupt_is_requested();
         source_link_poll(import->link, is_busy ? 0 : POLL_MS);
         if (is_stopping) {
             stop_offset = MIN(stop_offset, status->offset);
@@ -374,15 +367,14 @@ static int follow_ringfort(struct import *import)
 {
     loader_free(import->loader);
     import->loader = NULL;
-    enum follower_result result =
-        follower_run(&(struct follower_options){.source = &import->source,
-                                                .host = import->target.host,
-                                                .port = import->target.port,
-                                                .client = &import->target.options,
-                                                .name = import->consumer_name,
-                                                .overwrites = import->overwrites,
-                                                .temporary_directory = import->temporary_directory,
-                                                .is_interrupted = &is_interrupted});
+    enum follower_result result = follower_run(
+        &(struct follower_options){.source = &import->source,
+                                   .host = import->target.host,
+                                   .port = import->target.port,
+                                   .client = &import->target.options,
+                                   .name = import->consumer_name,
+                                   .overwrites = import->overwrites,
+                                   .temporary_directory = import->temporary_directory});
     if (result == FOLLOWER_INCOMPLETE) {
         fprintf(stderr, "ringfort import: the import is incomplete: this run or an earlier one has "
                         "listed what it left out\n");
@@ -433,16 +425,12 @@ static int run(struct import *import)
 
 int import_main(int count, char **arguments)
 {
-    /* A second signal ends the process at once. */
-    const struct sigaction action = {.sa_handler = on_signal,
-                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
     struct import import = {0};
     int status = EXIT_USAGE;
 
     arena_init(&import.arena, 1024);
     if (parse_arguments(&import, count, arguments)) {
-        (void)sigaction(SIGINT, &action, NULL);
-        (void)sigaction(SIGTERM, &action, NULL);
+        interrupt_catch();
         status = run(&import);
     }
     source_link_free(import.link);

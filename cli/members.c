@@ -2,16 +2,16 @@
 
 #include "base/json.h"
 #include "cli/undo_flush.h"
+#include "client/clock.h"
 #include "client/redis_client.h"
+#include "client/retry.h"
 #include "client/target.h"
-#include "node/io/process.h"
 #include "redis/resp/spec.h"
 #include "ring/host.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 enum { OPERANDS_MAX = 256, POLL_MS = 100, STALL_S = 10, TEXT_SIZE = 4096 };
 
@@ -90,7 +90,7 @@ struct progress {
     struct redis_client *redis;
     redisReply *status; /* The last one of read_status, or NULL. */
     long long left;
-    time_t printed_at;
+    uint64_t printed_ms;
     bool paused, waits;
 };
 
@@ -120,13 +120,13 @@ static bool print_alerts(struct bytes status, const char *kinds)
 
 static void print_progress(const struct request *request, struct progress *progress, long long left)
 {
-    time_t now = time(NULL);
+    uint64_t now_ms = clock_now_ms();
     bool is_same = left == progress->left && !progress->paused, is_first = progress->left < 0;
 
-    if (!progress->paused && now - progress->printed_at < (is_same ? STALL_S : 1)) {
+    if (!progress->paused && now_ms - progress->printed_ms < (is_same ? STALL_S * 1000 : 1000)) {
         return;
     }
-    progress->printed_at = now;
+    progress->printed_ms = now_ms;
     progress->left = left;
     progress->paused = false;
     /* A large partition takes long, so an unchanged count alone does not mean a stall. */
@@ -160,13 +160,13 @@ static void print_progress(const struct request *request, struct progress *progr
 static void print_waiting(const redisReply *reply, struct progress *progress)
 {
     bool waits = reply->type == REDIS_REPLY_ERROR;
-    time_t now = time(NULL);
+    uint64_t now_ms = clock_now_ms();
 
-    if (progress->printed_at == 0) {
-        progress->printed_at = now;
+    if (progress->printed_ms == 0) {
+        progress->printed_ms = now_ms;
     }
-    if (now - progress->printed_at >= STALL_S || (waits && !progress->waits)) {
-        progress->printed_at = now;
+    if ((now_ms - progress->printed_ms) / 1000 >= STALL_S || (waits && !progress->waits)) {
+        progress->printed_ms = now_ms;
         printf("%s\n", waits ? strchr(reply->str, ' ') + 1
                              : "the members have not agreed yet; a majority of them must be up");
         (void)print_alerts(read_status(progress), "changes_blocked");
@@ -259,8 +259,11 @@ static int on_reply(const struct request *request, const redisReply *reply,
 static int poll_change(struct request *request, struct redis_client *redis, bool until_agreed)
 {
     struct progress progress = {.redis = redis, .left = -1};
+    struct retry retry = retry_begin(POLL_MS, RETRY_FOREVER);
+    bool agreed = false;
+    int status = -1;
 
-    for (;;) {
+    while (status < 0 && !(agreed && until_agreed) && retry_next(&retry)) {
         redisReply *reply = redis_client_command_argv(redis, request->count, request->args);
         if (reply == NULL) {
             fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s%s\n", request->subcommand->name,
@@ -268,8 +271,8 @@ static int poll_change(struct request *request, struct redis_client *redis, bool
                     request->follows ? "; the change continues in the cluster" : "");
             return 1;
         }
-        int status = on_reply(request, reply, &progress);
-        bool agreed = status < 0 && !redis_client_is_retryable(reply);
+        status = on_reply(request, reply, &progress);
+        agreed = status < 0 && !redis_client_is_retryable(reply);
         freeReplyObject(reply);
         freeReplyObject(progress.status);
         progress.status = NULL;
@@ -279,11 +282,8 @@ static int poll_change(struct request *request, struct redis_client *redis, bool
             request->args[request->count++] = "FOLLOW";
             request->follows = true;
         }
-        if (status >= 0 || (agreed && until_agreed)) {
-            return status;
-        }
-        process_sleep_ms(POLL_MS);
     }
+    return status;
 }
 
 /* --- Several nodes ---------------------------------------------------------------------------- */

@@ -1,9 +1,10 @@
 #include "cli/repair.h"
 
+#include "client/clock.h"
 #include "client/redis_client.h"
+#include "client/retry.h"
 #include "client/target.h"
 #include "config/parse.h"
-#include "node/io/process.h"
 #include "ring/slot.h"
 
 #include <hiredis/hiredis.h>
@@ -134,7 +135,7 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
     long long idle_since = 0, passes = 0, comparing = 0;
     struct progress printed = {.reading = -1};
 
-    for (;;) {
+    for (struct retry retry = retry_begin(POLL_MS, RETRY_FOREVER); retry_next(&retry);) {
         if (!fetch_progress(repair, redis, progress)) {
             return false;
         }
@@ -154,7 +155,7 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
                     repair->target.host, repair->target.port);
             return false;
         }
-        long long now = (long long)process_now_ms();
+        long long now = (long long)clock_now_ms();
         bool working = progress->reading + progress->damaged > 0;
         if (working &&
             (progress->reading != printed.reading || progress->damaged != printed.damaged)) {
@@ -177,15 +178,15 @@ static bool watch(const struct repair *repair, struct redis_client *redis,
             return true;
         }
         if (is_late) {
-            fprintf(stderr,
-                    "ringfort repair: %s:%d has read its data, but could not compare all of it, "
-                    "because another replica is down or catching up. Run this again when ringfort "
-                    "status shows no such member\n",
-                    repair->target.host, repair->target.port);
-            return false;
+            break;
         }
-        process_sleep_ms(POLL_MS);
     }
+    fprintf(stderr,
+            "ringfort repair: %s:%d has read its data, but could not compare all of it, because "
+            "another replica is down or catching up. Run this again when ringfort status shows no "
+            "such member\n",
+            repair->target.host, repair->target.port);
+    return false;
 }
 
 /* Return the exit status for one member or NO_REPLICA, and add its slots to *slots_count. */
@@ -193,7 +194,7 @@ static int repair_run(const struct repair *repair, struct redis_client *redis,
                       uint64_t *slots_count)
 {
     struct progress progress;
-    long long begun = (long long)process_now_ms();
+    long long begun = (long long)clock_now_ms();
     redisReply *reply = send_command(repair, redis, repair->rebuild ? "RF.REPAIR" : "RF.SCRUB");
 
     if (reply == NULL) {
@@ -213,7 +214,7 @@ static int repair_run(const struct repair *repair, struct redis_client *redis,
     *slots_count += (uint64_t)(progress.identical + progress.differing + progress.unknown);
     printf("done in %.1f s: of %lld slots, %lld are identical on all replicas, %lld differ, and "
            "%lld could not be compared\n",
-           (double)((long long)process_now_ms() - begun) / 1000,
+           (double)((long long)clock_now_ms() - begun) / 1000,
            progress.identical + progress.differing + progress.unknown, progress.identical,
            progress.differing, progress.unknown);
     if (progress.busy > 0) {

@@ -2,6 +2,8 @@
 
 #include "cli/create_secret.h"
 #include "cli/supervisor.h"
+#include "client/clock.h"
+#include "client/retry.h"
 #include "config/instances.h"
 #include "config/parse.h"
 #include "config/secret.h"
@@ -166,14 +168,13 @@ static int find_taken_port(const struct options *options, const char **key,
 
 static bool ports_are_free(struct service *service)
 {
-    uint64_t until_ms = process_now_ms() + PORTS_WAIT_MS;
+    struct retry retry = retry_begin(TICK_MS, PORTS_WAIT_MS);
     char address[OPTIONS_TEXT_MAX];
     const char *key = "";
-    int result;
+    int result = UV_EADDRINUSE;
 
-    while ((result = find_taken_port(service->options, &key, address)) == UV_EADDRINUSE &&
-           process_now_ms() < until_ms) {
-        process_sleep_ms(TICK_MS);
+    while (result == UV_EADDRINUSE && retry_next(&retry)) {
+        result = find_taken_port(service->options, &key, address);
     }
     if (result != 0) {
         log_line(&service->log, LOG_ERROR,
@@ -372,9 +373,9 @@ static int watch(struct service *service)
     int status = RUNNING;
 
     while (status == RUNNING) {
-        keep_running(service, process_now_ms());
+        keep_running(service, clock_now_ms());
         int number = supervisor_wait(&service->supervisor, service->reports_fd, TICK_MS);
-        uint64_t now_ms = process_now_ms();
+        uint64_t now_ms = clock_now_ms();
         if (number == SIGINT || number == SIGTERM) {
             return 0;
         }

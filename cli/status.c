@@ -2,8 +2,8 @@
 
 #include "base/json.h"
 #include "client/redis_client.h"
+#include "client/retry.h"
 #include "client/target.h"
-#include "node/io/process.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -12,7 +12,7 @@
 enum { POLL_MS = 100, EXIT_NOT_READY = 3 };
 
 /* A rolling upgrade runs this subcommand against other releases, so the fields of RF.STATUS JSON
- * that this file reads must not change. Nor must the lines of the text that release 2.0 reads. */
+ * that this file reads must not change. */
 static const struct check {
     const char *name, *field;
 } CHECKS[] = {{"traffic", "accepts_traffic"}, {"restart", "safe_to_restart"}};
@@ -113,13 +113,14 @@ static int query_once(const struct status *status, bool may_retry)
 
 static int query(struct status *status)
 {
-    uint64_t began_ms = process_now_ms();
-    int exit_status;
+    struct retry retry = retry_begin(POLL_MS, status->wait_s * 1000);
+    int exit_status = -1;
 
-    while ((exit_status =
-                query_once(status, (process_now_ms() - began_ms) / 1000 < status->wait_s)) < 0) {
-        process_sleep_ms(POLL_MS);
-        target_choose_host(&status->target, true /* is_quiet */);
+    while (exit_status < 0 && retry_next(&retry)) {
+        if (retry.attempts > 1) {
+            target_choose_host(&status->target, true /* is_quiet */);
+        }
+        exit_status = query_once(status, !retry.is_last /* may_retry */);
     }
     return exit_status;
 }

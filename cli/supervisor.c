@@ -1,7 +1,7 @@
 #include "cli/supervisor.h"
 
+#include "client/clock.h"
 #include "client/flags.h"
-#include "node/io/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -151,7 +151,7 @@ void supervisor_signal(const struct supervisor *supervisor, int number)
 
 bool supervisor_stop(struct supervisor *supervisor, uint64_t timeout_ms)
 {
-    uint64_t begun_ms = process_now_ms(), until_ms = begun_ms + timeout_ms;
+    uint64_t begun_ms = clock_now_ms(), until_ms = begun_ms + timeout_ms;
     bool is_clean = true;
 
     supervisor_signal(supervisor, SIGTERM);
@@ -163,11 +163,11 @@ bool supervisor_stop(struct supervisor *supervisor, uint64_t timeout_ms)
         if (supervisor_running_count(supervisor) == 0) {
             return is_clean;
         }
-        uint64_t now_ms = process_now_ms();
+        uint64_t now_ms = clock_now_ms();
         int number =
             now_ms < until_ms ? supervisor_wait(supervisor, -1, (int)(until_ms - now_ms)) : 0;
         bool asked = number == SIGINT || number == SIGTERM;
-        if (now_ms >= until_ms || (asked && process_now_ms() >= begun_ms + DUPLICATE_SIGNAL_MS)) {
+        if (now_ms >= until_ms || (asked && clock_now_ms() >= begun_ms + DUPLICATE_SIGNAL_MS)) {
             is_clean =
                 flags_refuse(supervisor->subcommand, "killing %u nodes that have not stopped",
                              supervisor_running_count(supervisor));

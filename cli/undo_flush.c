@@ -4,9 +4,9 @@
 #include "base/map.h"
 #include "cli/backup/key_writer.h"
 #include "cli/backup/survey.h"
+#include "client/clock.h"
 #include "client/target.h"
 #include "keyspace/undo/flush_reader.h"
-#include "node/io/process.h"
 #include "quorum/record/key.h"
 #include "ring/host.h"
 #include "ring/slot.h"
@@ -293,9 +293,9 @@ static bool choose(struct undo *undo, const char *id)
 
 static void keep_alive(struct undo *undo)
 {
-    if (progress_now_ms() >= undo->keep_alive_ms) {
+    if (clock_now_ms() >= undo->keep_alive_ms) {
         flush_reader_keep_alive(&undo->reader);
-        undo->keep_alive_ms = progress_now_ms() + KEEP_ALIVE_MS;
+        undo->keep_alive_ms = clock_now_ms() + KEEP_ALIVE_MS;
     }
 }
 
@@ -305,7 +305,7 @@ static void wait_for_members(struct undo *undo, bool lacks_room)
                     undo->sent_count,
                     lacks_room ? "disk space. If this lasts, free some or lower disk-reserve"
                                : "the nodes to set the others aside");
-    process_sleep_ms(lacks_room ? DISK_WAIT_MS : SWEEP_WAIT_MS);
+    clock_sleep_ms(lacks_room ? DISK_WAIT_MS : SWEEP_WAIT_MS);
     keep_alive(undo);
     flush_reader_refresh(&undo->reader);
 }
@@ -710,7 +710,7 @@ static int restore(struct undo *undo)
                                          .progress = loader_progress(undo->loader)};
     undo->converter = converter_new(&(struct converter_options){.subcommand = "undo-flush",
                                                                 .pages = {get_pages, undo},
-                                                                .wall_ms = progress_unix_ms(),
+                                                                .wall_ms = clock_unix_ms(),
                                                                 .reader = &undo->values});
     undo->states = mem_alloc_zero(flush->parts_count, sizeof(*undo->states));
     arena_init(&undo->arena, 1024);

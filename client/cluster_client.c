@@ -1,12 +1,12 @@
 #include "client/cluster_client.h"
 
 #include "base/json.h"
+#include "client/clock.h"
 #include "config/address.h"
 
 #include <hiredis/hiredis.h>
 #include <pthread.h>
 #include <stdio.h>
-#include <uv.h>
 
 enum { THREADS_MAX = 64 };
 
@@ -206,9 +206,9 @@ static void *run_probe(void *context)
     if (member->port != 0) {
         (void)run_connect(contact);
         redis_client_set_timeout(member->client, contact->timeout_ms);
-        uint64_t began_ns = uv_hrtime();
+        uint64_t began_ns = clock_now_ns();
         contact->list = redis_client_command(member->client, "RF.SNAPSHOT MEMBERS");
-        member->round_trip_us = (uv_hrtime() - began_ns) / 1000;
+        member->round_trip_us = (clock_now_ns() - began_ns) / 1000;
     }
     return NULL;
 }

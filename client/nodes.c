@@ -2,8 +2,8 @@
 #include "client/nodes.h"
 
 #include "base/json.h"
+#include "client/clock.h"
 #include "client/cluster_client.h"
-#include "client/progress.h"
 #include "config/parse.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"
@@ -162,7 +162,7 @@ bool nodes_require_ringfort(struct nodes *nodes)
 void nodes_fail(struct nodes *nodes, unsigned index, const char *reason)
 {
     struct nodes_entry *entry = &nodes->entries[index];
-    uint64_t now_ms = progress_now_ms();
+    uint64_t now_ms = clock_now_ms();
 
     snprintf(nodes->error, sizeof(nodes->error), "%s:%d: %s", entry->host, entry->port, reason);
     if (now_ms - entry->failed_ms >= entry->avoid_ms) {

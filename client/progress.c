@@ -1,36 +1,19 @@
 /* client/progress.c - the progress line of a long subcommand, on standard error. */
 #include "client/progress.h"
 
-#include "base/time_units.h"
+#include "client/clock.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { TERMINAL_PERIOD_MS = 250, LOG_PERIOD_MS = 2000 };
 
-uint64_t progress_now_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NS_PER_MS;
-}
-
-int64_t progress_unix_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / (long)NS_PER_MS;
-}
-
 void progress_begin(struct progress *progress)
 {
-    progress->began_ms = progress->shown_ms = progress_now_ms();
+    progress->began_ms = progress->shown_ms = clock_now_ms();
 }
 
 /* This function runs for every key, so it makes its system call only once. */
@@ -39,7 +22,7 @@ static bool is_due(struct progress *progress)
     if (progress->period_ms == 0) {
         progress->period_ms = isatty(STDERR_FILENO) ? TERMINAL_PERIOD_MS : LOG_PERIOD_MS;
     }
-    return progress_now_ms() - progress->shown_ms >= progress->period_ms;
+    return clock_now_ms() - progress->shown_ms >= progress->period_ms;
 }
 
 void progress_printf(struct progress *progress, const char *format, ...)
@@ -54,7 +37,7 @@ void progress_printf(struct progress *progress, const char *format, ...)
     vsnprintf(line, sizeof(line), format, arguments);
     va_end(arguments);
     if (strcmp(line, progress->line) != 0) {
-        progress->shown_ms = progress_now_ms();
+        progress->shown_ms = clock_now_ms();
         progress->is_on_screen = isatty(STDERR_FILENO);
         memcpy(progress->line, line, sizeof(line));
         fprintf(stderr, progress->is_on_screen ? "\r%s\033[K" : "%s\n", line);
@@ -69,7 +52,7 @@ void progress_update(struct progress *progress, const char *verb, uint64_t keys_
     if (!is_due(progress)) {
         return;
     }
-    double elapsed_s = (double)(progress_now_ms() - progress->began_ms + 1) / 1000;
+    double elapsed_s = (double)(clock_now_ms() - progress->began_ms + 1) / 1000;
     if (total > 0 && done > 0 && done <= total) {
         uint64_t left_s = (uint64_t)(elapsed_s * (double)(total - done) / (double)done) + 1;
         snprintf(amount, sizeof(amount), " %u%%,", (unsigned)(100 * (double)done / (double)total));
@@ -89,7 +72,7 @@ void progress_end(struct progress *progress, const char *verb, uint64_t keys_cou
 {
     progress_clear(progress);
     fprintf(stderr, "%s: 100%%, %" PRIu64 " keys in %.1f s\n", verb, keys_count,
-            (double)(progress_now_ms() - progress->began_ms) / 1000);
+            (double)(clock_now_ms() - progress->began_ms) / 1000);
 }
 
 void progress_clear(struct progress *progress)

@@ -16,10 +16,6 @@ struct progress {
     char line[PROGRESS_LINE_SIZE];
 };
 
-/* Return the monotonic time in ms. */
-uint64_t progress_now_ms(void);
-/* Return the Unix time in ms. */
-int64_t progress_unix_ms(void);
 /* Begin a phase, which restarts the rate and the ETA. */
 void progress_begin(struct progress *progress);
 /* Show "VERB: 42%, 1000 keys, 500 keys/s, ETA 3 s" if a new line is due. `done` and `total` have

@@ -1,6 +1,7 @@
 #include "client/target.h"
 
 #include "client/credential.h"
+#include "client/retry.h"
 #include "config/address.h"
 #include "ring/host.h"
 
@@ -158,6 +159,9 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
                             "--key is the private key of a client certificate "
                             "and needs --cert; see ringfort help %s",
                             target->subcommand);
+    }
+    if (!retry_set_limit(variable("RINGFORT_RETRY_S"))) {
+        return flags_refuse(target->subcommand, "RINGFORT_RETRY_S needs a number of seconds");
     }
     target->is_named = target->hosts != NULL || port != 0;
     if (target->hosts == NULL) {

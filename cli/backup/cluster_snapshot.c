@@ -1,25 +1,23 @@
 #include "cli/backup/cluster_snapshot.h"
 
 #include "cli/backup/settings.h"
+#include "client/clock.h"
 #include "client/cluster_client.h"
-#include "node/io/process.h"
+#include "client/interrupt.h"
+#include "client/retry.h"
 #include "ring/slot.h"
 
 #include <hiredis/hiredis.h>
 #include <poll.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 enum {
     TAKE_TIMEOUT_MS = 3000,  /* A member that is silent for this long is left out. */
     READ_TIMEOUT_MS = 20000, /* The longest silence at the first contact, and while reading. */
-    QUORUM_WAIT_MS = 10000,
-    LEASE_WAIT_MS = 60000, /* For how long attempts are repeated whose barriers have expired. */
     RETRY_MS = 250,
     KEEPALIVE_MS = 5000,
     STRICT_ATTEMPTS = 3, /* In these first attempts, every member must keep its barrier. */
     HOLDS_MAX = 1024,    /* The partitions of one command. */
-    HOLD_ATTEMPTS = 5,
 };
 
 struct cluster_snapshot {
@@ -31,9 +29,21 @@ struct cluster_snapshot {
     struct snapshot_sources sources;
     struct snapshot_reader reader; /* Zeroed until a snapshot is taken. */
     uint64_t keepalive_ms;
+    bool has_given_up; /* A request has reached the limit of its retries, and none has succeeded. */
 };
 
 /* -- Connections. */
+
+/* The requests of one backup share the limit, so that it does not wait for each of them in turn. */
+static struct retry begin_retries(const struct cluster_snapshot *snapshot)
+{
+    return retry_begin(RETRY_MS, snapshot->has_given_up ? 0 : retry_limit_ms());
+}
+
+static bool is_interrupted(const struct cluster_snapshot *snapshot)
+{
+    return interrupt_is_requested() && !snapshot->options.ignores_interrupt;
+}
 
 /* Return the next reply if it has `type`; the caller frees it. Otherwise exclude the member. */
 static redisReply *member_read(struct cluster_snapshot *snapshot, struct cluster_member *member,
@@ -79,15 +89,23 @@ static void probe_all(struct cluster_snapshot *snapshot)
     }
 }
 
-static bool find_members(struct cluster_client *cluster,
-                         const struct cluster_snapshot_options *options)
+static bool find_members(struct cluster_snapshot *snapshot)
 {
+    const struct cluster_snapshot_options *options = &snapshot->options;
+    struct cluster_client *cluster = &snapshot->cluster;
+
     cluster->options = options->client;
     if (options->nodes != NULL) {
         return cluster_client_add_nodes(cluster, options->nodes, options->subcommand);
     }
     (void)cluster_client_add(cluster, "node", options->host, options->port);
-    (void)cluster_client_probe(cluster, 0, READ_TIMEOUT_MS);
+    for (struct retry retry = begin_retries(snapshot); retry_next(&retry);) {
+        (void)cluster_client_probe(cluster, 0, READ_TIMEOUT_MS);
+        if (cluster->members[0].is_usable || is_interrupted(snapshot) ||
+            !redis_error_is_temporary(cluster->members[0].problem)) {
+            break;
+        }
+    }
     if (!cluster->members[0].is_usable) {
         fprintf(stderr, "ringfort %s: %s:%d: %s\n", options->subcommand, options->host,
                 options->port, cluster->members[0].problem);
@@ -102,7 +120,7 @@ struct cluster_snapshot *cluster_snapshot_new(const struct cluster_snapshot_opti
 
     snapshot->options = *options;
     snapshot->progress = progress;
-    if (!find_members(&snapshot->cluster, options)) {
+    if (!find_members(snapshot)) {
         cluster_snapshot_free(snapshot);
         return NULL;
     }
@@ -124,7 +142,7 @@ void cluster_snapshot_disconnect(struct cluster_snapshot *snapshot)
         cluster_member_exclude(&snapshot->cluster.members[i], "it has not been contacted");
         cluster_member_disconnect(&snapshot->cluster.members[i]);
     }
-    snapshot->cluster.is_refused = false;
+    snapshot->cluster.is_refused = snapshot->has_given_up = false;
 }
 
 void cluster_snapshot_free(struct cluster_snapshot *snapshot)
@@ -200,7 +218,7 @@ static bool skip_keepalives(struct cluster_snapshot *snapshot, struct cluster_me
 
 void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot)
 {
-    if (snapshot->reader.sources == NULL || progress_now_ms() < snapshot->keepalive_ms) {
+    if (snapshot->reader.sources == NULL || clock_now_ms() < snapshot->keepalive_ms) {
         return;
     }
     for (unsigned i = 0; i < snapshot->cluster.count; i++) {
@@ -216,7 +234,7 @@ void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot)
             goes_on = poll(&ready, 1, 0) > 0 && redis_client_transfer(member->client);
         }
     }
-    snapshot->keepalive_ms = progress_now_ms() + KEEPALIVE_MS;
+    snapshot->keepalive_ms = clock_now_ms() + KEEPALIVE_MS;
 }
 
 static bool io_receive(void *context, unsigned source, struct arena *arena, struct bytes *body)
@@ -342,32 +360,28 @@ static void begin_reading(struct cluster_snapshot *snapshot)
             cluster_member_disconnect(&snapshot->cluster.members[i]);
         }
     }
-    snapshot->keepalive_ms = progress_now_ms() + KEEPALIVE_MS;
+    snapshot->keepalive_ms = clock_now_ms() + KEEPALIVE_MS;
     snapshot_reader_init(&snapshot->reader, &snapshot->sources,
                          (struct snapshot_io){snapshot, io_send, io_receive});
 }
 
 bool cluster_snapshot_take(struct cluster_snapshot *snapshot)
 {
-    uint64_t began_ms = progress_now_ms();
-
-    for (unsigned attempts = 1;; attempts++) {
+    for (struct retry retry = begin_retries(snapshot); retry_next(&retry);) {
         bool is_in_time = attempt(snapshot);
         if (snapshot_sources_are_complete(&snapshot->sources) &&
-            (is_in_time || attempts >= STRICT_ATTEMPTS)) {
+            (is_in_time || retry.attempts >= STRICT_ATTEMPTS || retry.is_last)) {
+            snapshot->has_given_up = false;
             begin_reading(snapshot);
             return true;
         }
-        if ((snapshot->cluster.is_refused && is_in_time) ||
-            (attempts >= STRICT_ATTEMPTS &&
-             progress_now_ms() - began_ms >= (is_in_time ? QUORUM_WAIT_MS : LEASE_WAIT_MS))) {
+        if (snapshot->cluster.is_refused && is_in_time) {
             break;
         }
-        if (*snapshot->options.is_interrupted) {
+        if (is_interrupted(snapshot)) {
             return false;
         }
         progress_printf(snapshot->progress, "waiting for a quorum of every partition");
-        process_sleep_ms(RETRY_MS);
     }
     print_excluded(snapshot, "cannot use");
     fprintf(stderr,
@@ -465,26 +479,35 @@ static struct cluster_member *reach_source(struct cluster_snapshot *snapshot)
     return nearest_source(snapshot);
 }
 
-/* Send a command that is safe to repeat until some member replies with a status. */
+/* Send a command that is safe to repeat until some member replies with a status, or the last one
+ * refuses it for good. */
 static bool command_any(struct cluster_snapshot *snapshot, size_t count,
                         const struct bytes *arguments)
 {
     char problem[256] = "no member is available";
 
-    for (unsigned i = 0; i < (*snapshot->options.is_interrupted ? 1U : HOLD_ATTEMPTS); i++) {
+    for (struct retry retry = begin_retries(snapshot); retry_next(&retry);) {
         struct cluster_member *member = reach_source(snapshot);
-        if (member == NULL) {
-            process_sleep_ms(RETRY_MS);
-            continue;
+        bool is_final = false;
+        if (member != NULL) {
+            member_drain(member);
+            redis_client_set_timeout(member->client, READ_TIMEOUT_MS);
+            redis_client_append(member->client, count, arguments);
+            freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
+            if (member->is_usable) {
+                snapshot->has_given_up = false;
+                return true;
+            }
+            snprintf(problem, sizeof(problem), "%s", member->problem);
+            is_final = member->client != NULL && !redis_error_is_temporary(problem) &&
+                       nearest_source(snapshot) == NULL;
         }
-        member_drain(member);
-        redis_client_set_timeout(member->client, READ_TIMEOUT_MS);
-        redis_client_append(member->client, count, arguments);
-        freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
-        if (member->is_usable) {
-            return true;
+        snapshot->has_given_up = retry.is_last;
+        if (is_final || (member == NULL && snapshot->cluster.is_refused) ||
+            is_interrupted(snapshot)) {
+            break;
         }
-        snprintf(problem, sizeof(problem), "%s", member->problem);
+        progress_printf(snapshot->progress, "waiting for the cluster: %s", problem);
     }
     progress_clear(snapshot->progress);
     fprintf(stderr, "ringfort %s: RF.SNAPSHOT %.*s has failed: %s\n", snapshot->options.subcommand,
@@ -545,21 +568,6 @@ static redisReply *member_ask(struct cluster_member *member, const char *command
     return reply;
 }
 
-/* Read the key counts from INFO. Return false for a port in cluster mode, where INFO counts only
- * the slots of one node. */
-static bool parse_keyspace(const char *info, uint64_t keys[QUORUM_DATABASES])
-{
-    char field[32];
-
-    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
-        int size = snprintf(field, sizeof(field), "\ndb%u:keys=", i);
-        const char *line = strstr(info, field);
-        keys[i] = line != NULL ? strtoull(line + size, NULL, 10) : 0;
-    }
-    /* If INFO lists no database, the cluster may be empty or the count may have failed. */
-    return strstr(info, "cluster_enabled:0") != NULL && strstr(info, ":keys=") != NULL;
-}
-
 bool cluster_snapshot_count_keys(struct cluster_snapshot *snapshot, uint64_t keys[QUORUM_DATABASES])
 {
     struct cluster_member *member = reach_source(snapshot);
@@ -568,12 +576,6 @@ bool cluster_snapshot_count_keys(struct cluster_snapshot *snapshot, uint64_t key
 
     for (unsigned i = 0; i < QUORUM_DATABASES && is_counted; i++) {
         keys[i] = (uint64_t)MAX(reply->element[i]->integer, 0LL);
-    }
-    if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
-        strncmp(reply->str, "ERR unknown", 11) == 0) { /* The member runs release 2.0. */
-        freeReplyObject(reply);
-        reply = member_ask(member, "INFO cluster keyspace", 0);
-        is_counted = reply != NULL && reply->str != NULL && parse_keyspace(reply->str, keys);
     }
     freeReplyObject(reply);
     return is_counted;
@@ -585,7 +587,7 @@ uint64_t cluster_snapshot_damage_count(struct cluster_snapshot *snapshot, uint64
     uint64_t highest = 0;
     bool is_answered = false;
 
-    /* A member of release 2.0 refuses the command. The others share the count, so one suffices. */
+    /* The members share the count, so one reply suffices. */
     for (unsigned i = 0; nearest != NULL && i < snapshot->cluster.count && !is_answered; i++) {
         size_t index =
             ((size_t)(nearest - snapshot->cluster.members) + i) % snapshot->cluster.count;
@@ -609,7 +611,7 @@ uint64_t cluster_snapshot_report_damage(struct cluster_snapshot *snapshot)
         progress_clear(snapshot->progress);
         fprintf(stderr,
                 "ringfort %s: warning: no member has raised the alert for a damaged backup; that "
-                "needs release 2.1, and permission for RF.SNAPSHOT\n",
+                "needs permission for RF.SNAPSHOT\n",
                 snapshot->options.subcommand);
     }
     return count;

@@ -14,8 +14,6 @@
 #include "keyspace/snapshot/reader.h"
 #include "quorum/record/key.h"
 
-#include <signal.h>
-
 struct cluster_snapshot;
 
 /* The strings are borrowed. */
@@ -25,7 +23,7 @@ struct cluster_snapshot_options {
     int port;
     const char *nodes; /* If not NULL: the addresses to use instead, as HOST:PORT,HOST:PORT... */
     struct redis_client_options client;
-    const volatile sig_atomic_t *is_interrupted; /* A signal handler sets it to end the work. */
+    bool ignores_interrupt; /* Attempts are repeated also after Ctrl-C. */
 };
 
 /* Find the members. `progress` is borrowed, and is cleared before each message. Return NULL after
@@ -37,8 +35,8 @@ void cluster_snapshot_free(struct cluster_snapshot *snapshot);
 /* Close the connections, which releases the snapshot. The members stay known. */
 void cluster_snapshot_disconnect(struct cluster_snapshot *snapshot);
 /* Take a snapshot, which replaces the previous one, and warn of each member that takes no part.
- * Wait some seconds if a partition lacks a quorum. Return false after printing an error, or
- * silently after an interruption. */
+ * Retry for up to retry_limit_ms() if a partition lacks a quorum. Return false after printing an
+ * error, or silently after an interruption. */
 MUST_CHECK bool cluster_snapshot_take(struct cluster_snapshot *snapshot);
 /* Return the reader of the snapshot. It is valid until the next cluster_snapshot_take. */
 struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapshot);
@@ -72,7 +70,7 @@ void cluster_snapshot_list_settings(struct cluster_snapshot *snapshot, struct bu
 MUST_CHECK bool cluster_snapshot_count_keys(struct cluster_snapshot *snapshot,
                                             uint64_t keys[QUORUM_DATABASES]);
 /* Raise the cluster's damage count (node/cluster/last_backup.h) to at least `count`, and return it.
- * The result is 0 if no member has one, as in release 2.0. */
+ * The result is 0 if no member replies with one. */
 uint64_t cluster_snapshot_damage_count(struct cluster_snapshot *snapshot, uint64_t count);
 /* Raise the cluster's alert for a damaged backup, or print a warning. Return the damage count. */
 uint64_t cluster_snapshot_report_damage(struct cluster_snapshot *snapshot);

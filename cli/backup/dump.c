@@ -1,6 +1,7 @@
 #include "cli/backup/dump.h"
 
 #include "cli/bulk/rdb_writer.h"
+#include "client/interrupt.h"
 #include "redis/types/generic/export.h"
 
 #include <errno.h>
@@ -31,7 +32,7 @@ static enum rdb_dialect dialect_of(const struct dump *dump)
 /* Return false after an interruption, or if the file cannot be written. */
 static bool can_continue(const struct dump *dump)
 {
-    return !*dump->options->cluster.is_interrupted && rdb_writer_error(dump->data) == 0;
+    return !interrupt_is_requested() && rdb_writer_error(dump->data) == 0;
 }
 
 /* Return true if `error` is 0. Otherwise print it. */
@@ -248,7 +249,7 @@ bool dump_cluster(const struct dump_options *options, struct dump_result *result
         cluster_snapshot_print_failure(snapshot, goes_on ? "starting again with a new snapshot"
                                                          : "giving up");
     }
-    if (!is_done && *options->cluster.is_interrupted) {
+    if (!is_done && interrupt_is_requested()) {
         progress_clear(&progress);
         fprintf(stderr, "ringfort %s: interrupted; the unfinished file was removed\n",
                 options->cluster.subcommand);

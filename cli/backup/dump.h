@@ -29,8 +29,8 @@ MUST_CHECK bool dump_cluster(const struct dump_options *options, struct dump_res
 /* Like dump_cluster, for a snapshot that has been taken, and without another attempt. */
 MUST_CHECK bool dump_snapshot(const struct dump_options *options, struct cluster_snapshot *snapshot,
                               struct dump_result *result);
-/* Like dump_snapshot, for a snapshot in a backup. Of options->cluster, only `subcommand` and
- * `is_interrupted` are used, and result->wall_ms is 0. */
+/* Like dump_snapshot, for a snapshot in a backup. Of options->cluster, only `subcommand` is
+ * used, and result->wall_ms is 0. */
 MUST_CHECK bool dump_restore_point(const struct dump_options *options, struct restore_point *point,
                                    struct dump_result *result);
 /* Only set `result->omissions.has_marker`, for a snapshot that has been taken. Return false after

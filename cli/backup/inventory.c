@@ -3,6 +3,7 @@
 
 #include "base/map.h"
 #include "cli/backup/chain.h"
+#include "client/clock.h"
 #include "redis/types/generic/export.h"
 #include "ring/slot.h"
 
@@ -313,7 +314,7 @@ int64_t inventory_time_ms(struct inventory *inventory, const struct layer *layer
         previous = previous == inventory->layers->items ? NULL : previous - 1;
     }
     bool may_be_raised =
-        layer->name.time_ms > progress_unix_ms() ||
+        layer->name.time_ms > clock_unix_ms() ||
         (previous != NULL ? layer->name.time_ms - previous->name.time_ms < RAISED_MS
                           : inventory->layers->expired_ms > 0);
     return may_be_raised ? get(inventory, layer)->summary.time_ms : layer->name.time_ms;
@@ -333,7 +334,7 @@ const char *inventory_format_time(const struct layers *layers, const struct laye
  * snapshot, or if the clock has come back from it: with the next one, or from the future. */
 static void find_misdated(struct inventory_entry *entries, size_t count)
 {
-    int64_t future_ms = progress_unix_ms() + CLOCK_SLACK_MS, last_ms = 0;
+    int64_t future_ms = clock_unix_ms() + CLOCK_SLACK_MS, last_ms = 0;
 
     for (size_t i = 0; i < count; i++) {
         int64_t time_ms = entries[i].time_ms;

@@ -6,8 +6,9 @@
 #include "base/redact.h"
 #include "cli/backup/child.h"
 #include "cli/backup/scratch.h"
-#include "client/progress.h"
-#include "node/io/process.h"
+#include "client/clock.h"
+#include "client/interrupt.h"
+#include "client/retry.h"
 
 #include <ctype.h>
 #include <dirent.h>
@@ -57,7 +58,6 @@ struct location {
     unsigned jobs_count;
     void (*on_wait)(void *context);
     void *context;
-    const volatile sig_atomic_t *is_interrupted; /* May be NULL. */
     struct arena arena;
 };
 
@@ -125,11 +125,6 @@ void location_on_wait(struct location *location, void (*on_wait)(void *context),
     location->context = context;
 }
 
-void location_watch(struct location *location, const volatile sig_atomic_t *is_interrupted)
-{
-    location->is_interrupted = is_interrupted;
-}
-
 /* ---- rclone ---- */
 
 /* Start `rclone WORDS... PATH`. `words` ends with NULL. The words "--size" and "--count" get the
@@ -178,8 +173,7 @@ static bool job_wait(const struct location *location, const struct rclone_job *j
                      uint64_t began_ms)
 {
     while (child_outlasts_second(&job->child)) {
-        if (location->is_interrupted != NULL && *location->is_interrupted &&
-            progress_now_ms() - began_ms >= SLOW_MS) {
+        if (interrupt_is_requested() && clock_now_ms() - began_ms >= SLOW_MS) {
             return fail(location, job->verb, job->name, "the store does not answer");
         }
         if (location->on_wait != NULL) {
@@ -197,16 +191,15 @@ static bool job_wait(const struct location *location, const struct rclone_job *j
 static bool job_finish(const struct location *location, struct rclone_job *job, struct buf *out)
 {
     bool is_listing = strcmp(job->verb, "list") == 0, is_ok = false, is_done = false;
-    uint64_t began_ms = progress_now_ms();
+    struct retry retry = retry_begin(RETRY_MS, RETRY_FOREVER);
 
-    for (unsigned attempts = 1;
-         !is_done && attempts <= ATTEMPTS_MAX && progress_now_ms() - began_ms < RETRIES_END_MS;
-         attempts++) {
-        if (attempts > 1) {
-            process_sleep_ms((attempts - 1) * RETRY_MS);
+    while (!is_done && retry.attempts < ATTEMPTS_MAX &&
+           clock_now_ms() - retry.began_ms < RETRIES_END_MS && retry_next(&retry)) {
+        if (retry.attempts > 1) {
+            retry.pause_ms += RETRY_MS;
             child_start(&job->child, job->argv);
         }
-        if (!job_wait(location, job, began_ms)) {
+        if (!job_wait(location, job, retry.began_ms)) {
             job_free(job);
             return false;
         }
@@ -467,21 +460,11 @@ void location_free(struct location *location)
  * polling would miss. */
 static bool await_lock(const struct location *location)
 {
-    static const int SIGNALS[] = {SIGINT, SIGTERM};
-    struct sigaction saved[ARRAY_COUNT(SIGNALS)];
-
-    for (size_t i = 0; i < ARRAY_COUNT(SIGNALS); i++) {
-        (void)sigaction(SIGNALS[i], NULL, &saved[i]);
-        struct sigaction interrupting = saved[i];
-        interrupting.sa_flags &= ~SA_RESTART;
-        (void)sigaction(SIGNALS[i], &interrupting, NULL);
-    }
+    interrupt_set_restart(false);
     (void)location_report(location, "waiting for another backup that is writing to %s",
                           location->options.name);
     bool is_locked = flock(location->directory, LOCK_EX) == 0;
-    for (size_t i = 0; i < ARRAY_COUNT(SIGNALS); i++) {
-        (void)sigaction(SIGNALS[i], &saved[i], NULL);
-    }
+    interrupt_set_restart(true);
     return is_locked;
 }
 
@@ -626,7 +609,7 @@ void location_create_bucket(struct location *location)
     if (location->remote != NULL) {
         struct rclone_job *job = job_start(location, "create", WORDS,
                                            (struct location_part){.name = ""}, (struct bytes){0});
-        (void)job_wait(location, job, progress_now_ms());
+        (void)job_wait(location, job, clock_now_ms());
         job_free(job);
     }
 }

@@ -65,8 +65,6 @@ const char *location_path(const struct location *location);
 bool location_is_local(const struct location *location);
 /* Call `on_wait` about once per second while a remote is slow. NULL ends that. */
 void location_on_wait(struct location *location, void (*on_wait)(void *context), void *context);
-/* Let a job that has taken ten seconds fail once `*is_interrupted` is set. */
-void location_watch(struct location *location, const volatile sig_atomic_t *is_interrupted);
 /* Print "ringfort SUBCOMMAND: " and a line to standard error. Return false. */
 bool location_report(const struct location *location, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Print a line about a file, such as "LOCATION/FILE is missing". Return false. */

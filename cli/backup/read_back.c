@@ -2,6 +2,8 @@
 #include "cli/backup/read_back.h"
 
 #include "cli/backup/chain.h"
+#include "client/clock.h"
+#include "client/interrupt.h"
 
 enum { SHARE_SIZE = 8 << 20, SHARE_LAYERS = 2, PERIOD_MAX = 1024 };
 
@@ -43,7 +45,7 @@ static enum read_back_result read_layers(struct read_back *state, const struct l
             return READ_BACK_DAMAGED;
         }
         state->id = layer->name.id;
-        if (count > 0 && (progress_now_ms() >= turn->end_ms || *turn->is_interrupted)) {
+        if (count > 0 && (clock_now_ms() >= turn->end_ms || interrupt_is_requested())) {
             return READ_BACK_UNFINISHED;
         }
     }

@@ -22,8 +22,7 @@ struct read_back {
 struct read_back_turn {
     struct layers *layers;
     struct progress *progress;
-    uint64_t end_ms; /* No further layer is begun after this value of progress_now_ms. */
-    const volatile sig_atomic_t *is_interrupted;
+    uint64_t end_ms; /* No further layer is begun after this value of clock_now_ms. */
 };
 
 /* Read `top` and the layers below it, except those that earlier turns have read. */

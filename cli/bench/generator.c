@@ -1,6 +1,8 @@
 #include "cli/bench/generator.h"
 
 #include "base/time_units.h"
+#include "client/clock.h"
+#include "client/interrupt.h"
 #include "client/redis_client.h"
 
 #include <errno.h>
@@ -41,19 +43,6 @@ struct generator {
     struct buf encoded;       /* The request that is being queued. */
     struct histogram *recent; /* The latencies since the last progress report. */
 };
-
-static uint64_t read_clock_ns(clockid_t clock)
-{
-    struct timespec now;
-
-    clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
-}
-
-static uint64_t clock_ns(void)
-{
-    return read_clock_ns(CLOCK_MONOTONIC);
-}
 
 /* Log a request that ends now. Its outcome is the first word of `message`. */
 static void log_request(const struct generator *generator, const struct request *request,
@@ -210,7 +199,7 @@ static bool should_repeat(const struct generator *generator, const char *error)
 {
     const struct generator_plan *plan = generator->plan;
 
-    return plan->is_sequential && !*plan->interrupted && redis_error_is_temporary(error) &&
+    return plan->is_sequential && !interrupt_is_requested() && redis_error_is_temporary(error) &&
            generator->now_ns - generator->success_ns <= plan->timeout_ns;
 }
 
@@ -252,7 +241,7 @@ static void receive(struct generator *generator, struct connection *connection)
         drop(generator, connection, "disconnected", redis_client_error(client));
         return;
     }
-    generator->now_ns = clock_ns();
+    generator->now_ns = clock_now_ns();
     for (redisReply *reply; (reply = redis_client_take_reply(client)) != NULL;) {
         if (connection->in_flight == 0) {
             const char *error = redis_reply_error(reply);
@@ -330,7 +319,7 @@ static void apply_limits(struct generator *generator)
             log_request(generator, &request, "unsent");
         }
     }
-    if (is_over || *plan->interrupted) {
+    if (is_over || interrupt_is_requested()) {
         generator->requests_max = generator->issued;
     }
 }
@@ -358,7 +347,7 @@ static bool poll_once(struct generator *generator)
     if (count < 0 && errno != EINTR) {
         return false;
     }
-    generator->now_ns = clock_ns();
+    generator->now_ns = clock_now_ns();
     apply_limits(generator);
     for (int i = 0; i < count; i++) {
         struct connection *connection = events[i].data.ptr;
@@ -398,11 +387,11 @@ static bool run_loop(struct generator *generator)
     if (generator->plan->log != NULL) {
         fputs("due_s,latency_ms,operation,outcome\n", generator->plan->log);
     }
-    generator->start_unix_ns = read_clock_ns(CLOCK_REALTIME);
-    generator->start_ns = generator->now_ns = clock_ns();
+    generator->start_unix_ns = (uint64_t)clock_unix_ns();
+    generator->start_ns = generator->now_ns = clock_now_ns();
     generator->check_ns = generator->report_ns = generator->success_ns = generator->start_ns;
     for (unsigned i = 0; i < generator->count; i++) {
-        generator->now_ns = clock_ns();
+        generator->now_ns = clock_now_ns();
         send_batch(generator, &generator->connections[i]);
     }
     while (generator->in_flight > 0 || can_issue(generator)) {

@@ -11,8 +11,6 @@
 
 #include "cli/bench/results.h"
 
-#include <signal.h>
-
 struct redis_client;
 
 struct generator_progress {
@@ -35,7 +33,6 @@ struct generator_plan {
     uint64_t first_key;
     /* If not NULL, receives a line of CSV for each request. The caller checks it for errors. */
     FILE *log;
-    const volatile sig_atomic_t *interrupted;                  /* Nonzero ends the run early. */
     void (*report)(const struct generator_progress *progress); /* Called every second, or NULL. */
 };
 

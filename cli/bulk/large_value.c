@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "cli/bulk/loader.h"
+#include "client/clock.h"
 #include "keyspace/eviction/marker.h"
 #include "redis/types/generic/type_table.h"
 
@@ -278,7 +279,7 @@ static void rename_key(struct value_writer *writer)
                !(rdb_object_has_field_ttls(record->type_byte) &&
                  strcmp(reply->str, "ERR no such key") == 0) &&
                (record->expiry_ms == 0 ||
-                record->expiry_ms > progress_unix_ms() + loader_clock_lead_ms(writer->loader))) {
+                record->expiry_ms > clock_unix_ms() + loader_clock_lead_ms(writer->loader))) {
         fail(writer, reply->str);
     }
     freeReplyObject(reply);

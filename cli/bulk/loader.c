@@ -4,9 +4,10 @@
 #include "base/list.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/key_sample.h"
+#include "client/clock.h"
 #include "client/nodes.h"
+#include "client/retry.h"
 #include "config/options.h"
-#include "node/io/process.h"
 #include "quorum/record/bulk.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/file.h"
@@ -354,7 +355,7 @@ static void report_uncertain(struct loader *loader, struct request *request)
 /* Schedule another attempt, through the next node. The cause is in `loader->nodes.error`. */
 static void repeat_later(struct loader *loader, struct request *request)
 {
-    uint64_t now_ms = progress_now_ms();
+    uint64_t now_ms = clock_now_ms();
 
     if (request->attempts++ == 0) {
         request->failed_ms = now_ms;
@@ -371,7 +372,7 @@ static void repeat_later(struct loader *loader, struct request *request)
 /* Return the open link for a request, or NULL if no node can be reached now. */
 static struct link *find_link(struct loader *loader, const struct request *request)
 {
-    int node = nodes_choose(&loader->nodes, request->node, progress_now_ms());
+    int node = nodes_choose(&loader->nodes, request->node, clock_now_ms());
     bool is_denied;
 
     if (node < 0) {
@@ -405,7 +406,7 @@ static void dispatch(struct loader *loader, struct request *request)
         return;
     }
     if (list_empty(&link->requests)) {
-        link->active_ms = progress_now_ms();
+        link->active_ms = clock_now_ms();
     }
     request->node = link->node;
     request->replies_left = request->commands_count;
@@ -562,14 +563,14 @@ static void serve_link(struct loader *loader, struct link *link, bool is_ready)
     const char *error = NULL;
 
     if (is_ready) {
-        link->active_ms = progress_now_ms();
+        link->active_ms = clock_now_ms();
         (void)!redis_client_transfer(link->client);
         for (redisReply *reply; !list_empty(&link->requests) &&
                                 (reply = redis_client_take_reply(link->client)) != NULL;) {
             on_reply(loader, link, reply);
         }
         error = redis_client_error(link->client);
-    } else if (!list_empty(&link->requests) && progress_now_ms() - link->active_ms > SILENCE_MS) {
+    } else if (!list_empty(&link->requests) && clock_now_ms() - link->active_ms > SILENCE_MS) {
         error = "the node does not reply";
         discard_unsent(link);
     }
@@ -581,7 +582,7 @@ static void serve_link(struct loader *loader, struct link *link, bool is_ready)
 
 bool loader_tick(struct loader *loader)
 {
-    uint64_t now_ms = progress_now_ms();
+    uint64_t now_ms = clock_now_ms();
 
     if (!loader->is_stopped && now_ms - loader->tick_ms >= TICK_MS) {
         loader->tick_ms = now_ms;
@@ -601,7 +602,7 @@ void loader_require_order(struct loader *loader)
 static void step(struct loader *loader)
 {
     struct pollfd polls[LINKS_COUNT];
-    uint64_t now_ms = progress_now_ms();
+    uint64_t now_ms = clock_now_ms();
     nfds_t count = 0;
 
     LIST_FOR_SAFE (item, after, &loader->waiting) {
@@ -898,7 +899,7 @@ redisReply *loader_rename(struct loader *loader, unsigned database, struct bytes
 
 int64_t loader_now_ms(const struct loader *loader)
 {
-    return progress_unix_ms() + MIN(MIN(loader->clock_lead_ms, loader->source_lead_ms), 0);
+    return clock_unix_ms() + MIN(MIN(loader->clock_lead_ms, loader->source_lead_ms), 0);
 }
 
 void loader_set_source_lead(struct loader *loader, int64_t lead_ms)
@@ -913,7 +914,7 @@ int64_t loader_clock_lead_ms(const struct loader *loader)
 
 static int64_t cluster_now_ms(const struct loader *loader)
 {
-    return progress_unix_ms() + loader->clock_lead_ms;
+    return clock_unix_ms() + loader->clock_lead_ms;
 }
 
 bool loader_expires_early(const struct loader *loader, int64_t expiry_ms)
@@ -954,9 +955,9 @@ static struct capacity read_capacity(struct loader *loader)
     const struct bytes argv[] = {BYTES_LITERAL("INFO"),     BYTES_LITERAL("server"),
                                  BYTES_LITERAL("memory"),   BYTES_LITERAL("stats"),
                                  BYTES_LITERAL("ringfort"), BYTES_LITERAL("databases")};
-    int64_t asked_ms = progress_unix_ms();
+    int64_t asked_ms = clock_unix_ms();
     redisReply *reply = loader_read(loader, 0, argv, ARRAY_COUNT(argv));
-    int64_t answered_ms = progress_unix_ms();
+    int64_t answered_ms = clock_unix_ms();
     struct capacity now = {0};
 
     if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
@@ -967,7 +968,7 @@ static struct capacity read_capacity(struct loader *loader)
         loader->clock_lead_ms = now.clock_ms - MIN(MAX(now.clock_ms, asked_ms), answered_ms);
     }
     freeReplyObject(reply);
-    loader->capacity_ms = progress_now_ms();
+    loader->capacity_ms = clock_now_ms();
     return now;
 }
 
@@ -991,9 +992,11 @@ static bool settle(struct loader *loader)
     bool awaits_disk = capacity_is_near_reserve(&loader->capacity, loader->use);
     is_settled = loader->capacity.is_known && !awaits_disk &&
                  !capacity_is_limited(&loader->capacity, loader->use);
-    for (unsigned i = 0; i < SETTLE_ROUNDS_MAX && !is_settled && loader_tick(loader); i++) {
+    struct retry retry = retry_begin(SETTLE_MS, RETRY_FOREVER);
+    retry.attempts = 1; /* The reading above. */
+    for (unsigned i = 0;
+         i < SETTLE_ROUNDS_MAX && !is_settled && loader_tick(loader) && retry_next(&retry); i++) {
         uint64_t used_bytes = loader->capacity.used_bytes;
-        process_sleep_ms(SETTLE_MS);
         count_evictions(loader);
         bool fits = i > 0 && !capacity_is_exceeded(&loader->capacity, loader->use);
         is_settled = fits && !awaits_disk && loader->capacity.used_bytes == used_bytes;
@@ -1037,7 +1040,7 @@ void loader_expect_databases(struct loader *loader, uint16_t databases)
 
 void loader_check_evictions(struct loader *loader)
 {
-    if (progress_now_ms() - loader->capacity_ms < EVICTIONS_PERIOD_MS) {
+    if (clock_now_ms() - loader->capacity_ms < EVICTIONS_PERIOD_MS) {
         return;
     }
     count_evictions(loader);

@@ -32,8 +32,6 @@ enum {
     SLOT_SHIFT = 40,            /* A key is sorted by its prefix: slot, database and hash. */
 };
 
-#define WAS_RESTORING "a restore into the source had not finished, so keys may be missing"
-
 struct rdb_import {
     struct bytes bytes; /* The mapping. */
     uint64_t stream_database;
@@ -554,8 +552,6 @@ static bool check_record(struct rdb_import *import, const struct rdb_record *rec
         loader_report_key(loader, record->database, record->key, record->reason);
     } else if (record->database >= OPTIONS_DATABASES_COUNT) {
         loader_report_key(loader, record->database, record->key, "only databases 0 to 15 exist");
-    } else if (!options->is_increment && export_is_marker(record->database, record->key)) {
-        loader_report(loader, WAS_RESTORING); /* SYNC of release 2.0 sends the key, not a note. */
     } else {
         if (record->lacks_siblings || (record->is_causal && loader_is_redis(loader))) {
             loader_report_key(
@@ -669,7 +665,7 @@ bool rdb_import_load(struct rdb_import *import, struct loader *loader,
     if (file.error != NULL) {
         loader_stop(loader, "cannot read the RDB file: %s", file.error);
     } else if (file.was_restoring) {
-        loader_report(loader, WAS_RESTORING);
+        loader_report(loader, "a restore into the source had not finished, so keys may be missing");
     }
     rdb_file_release(&file);
     return rdb_import_end(import);

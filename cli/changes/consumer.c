@@ -2,9 +2,11 @@
 
 #include "base/arena.h"
 #include "cli/changes/position.h"
+#include "client/clock.h"
+#include "client/interrupt.h"
 #include "client/nodes.h"
 #include "client/progress.h"
-#include "node/io/process.h"
+#include "client/retry.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"
 #include "redis/resp/spec.h"
@@ -12,6 +14,7 @@
 
 #include <errno.h>
 #include <hiredis/hiredis.h>
+#include <inttypes.h>
 #include <stdio.h>
 
 enum {
@@ -20,7 +23,6 @@ enum {
     RETRY_MS = 200,
     REFRESH_MS = 1000, /* A consumer can outlive all the members that it knew at first. */
     INTERRUPTED_ATTEMPTS = 3,
-    STALL_MS = 8000,                 /* If all replicas are up, an orphan is resolved sooner. */
     WINDOW_SIZE = 4 << 20,           /* The values that are fetched together. */
     SIBLINGS_SIZE_GUESS = 256 << 10, /* No command tells the size of all siblings. */
     TOKEN_SIZE_MAX = 64 << 20,
@@ -41,9 +43,11 @@ struct consumer {
     /* The keys of the last batch, until it is acknowledged: database u8 | size be32 | key. */
     struct buf unconfirmed;
     size_t unconfirmed_count;
-    bool has_failed_over;  /* A connection has failed since that batch was read. */
-    unsigned lacked_count; /* The SIBLING_OPTIONS that the node of the connection does not know. */
+    bool has_failed_over; /* A connection has failed since that batch was read. */
+    struct retry rereads; /* Of a batch that could not be acknowledged; zeroed if there is none. */
+    bool lacks_lists;     /* The node of the connection does not know WITHSIBLINGS. */
     bool has_position, has_warned, is_rolled_back;
+    bool has_given_up; /* Later requests, which only clean up, get one attempt. */
 };
 
 struct pipeline_command {
@@ -153,7 +157,7 @@ static void pipeline_add_read(struct pipeline *pipeline, const struct nodes *nod
 
 static bool open_connection(struct consumer *consumer)
 {
-    int node = nodes_choose(&consumer->nodes, consumer->node, progress_now_ms());
+    int node = nodes_choose(&consumer->nodes, consumer->node, clock_now_ms());
     bool is_denied;
 
     if (node >= 0) {
@@ -173,7 +177,7 @@ static void fail_connection(struct consumer *consumer, const redisReply *reply)
     consumer->client = NULL;
     consumer->node++;
     consumer->has_failed_over = true;
-    consumer->lacked_count = 0;
+    consumer->lacks_lists = false;
     consumer->timeout_ms = MIN(2 * consumer->timeout_ms, TIMEOUT_MAX_MS);
 }
 
@@ -183,8 +187,8 @@ static bool is_temporary(const redisReply *reply)
            (reply->type == REDIS_REPLY_ERROR && redis_error_is_temporary(reply->str));
 }
 
-/* A cluster can only go back in time while no connection is open. A node of release 2.0 lacks the
- * subcommand, and the next request reports any other error. */
+/* A cluster can only go back in time while no connection is open. The next request reports any
+ * other error. */
 static enum attempt verify(struct consumer *consumer)
 {
     const struct bytes argv[] = {BYTES_LITERAL("RF.CHANGES"), BYTES_LITERAL("VERIFY"),
@@ -263,16 +267,29 @@ static enum attempt attempt(struct consumer *consumer, struct pipeline *pipeline
     return result;
 }
 
+static bool give_up(struct consumer *consumer)
+{
+    char what[64];
+
+    consumer->has_given_up = true;
+    snprintf(what, sizeof(what), "cannot read the changes after trying for %" PRIu64 " s",
+             retry_limit_ms() / 1000);
+    return refuse(consumer, what, consumer->nodes.error);
+}
+
 /* Get a reply to each command that is no temporary error. */
 static bool pipeline_run(struct consumer *consumer, struct pipeline *pipeline)
 {
-    for (unsigned count = 1, late_count = 0;; count++) {
+    struct retry retry = retry_begin(0, consumer->has_given_up ? 0 : retry_limit_ms());
+    unsigned late_count = 0;
+
+    while (retry_next(&retry)) {
         enum attempt result = attempt(consumer, pipeline);
         if (result == ATTEMPT_DONE) {
             return true;
         }
         pipeline_free_replies(pipeline);
-        late_count += *consumer->options.is_interrupted != 0;
+        late_count += interrupt_is_requested();
         if (consumer->is_rolled_back) {
             return refuse(consumer, "the cluster has gone back in time",
                           "it has lost writes that this consumer has received, as after a restore "
@@ -281,14 +298,15 @@ static bool pipeline_run(struct consumer *consumer, struct pipeline *pipeline)
         if (result == ATTEMPT_DENIED || late_count == INTERRUPTED_ATTEMPTS) {
             return refuse(consumer, "cannot read the changes", consumer->nodes.error);
         }
-        if (count == 1) {
+        if (retry.attempts == 1) {
             (void)refuse(consumer, "warning: trying another node", consumer->nodes.error);
         } else {
             progress_printf(consumer->options.progress, "waiting for the cluster: %s",
                             consumer->nodes.error);
-            process_sleep_ms(RETRY_MS);
+            retry.pause_ms = RETRY_MS;
         }
     }
+    return give_up(consumer);
 }
 
 /* Run one command, and return its reply, which the caller frees. */
@@ -463,6 +481,7 @@ bool consumer_acknowledge(struct consumer *consumer)
     }
     if (consumer->token.size == 0) {
         consumer->timeout_ms = TIMEOUT_MIN_MS;
+        consumer->rereads = (struct retry){0};
         return true;
     }
     struct pipeline pipeline = pipeline_new();
@@ -474,7 +493,13 @@ bool consumer_acknowledge(struct consumer *consumer)
             set_position(consumer, buf_bytes(&consumer->token));
             forget_batch(consumer);
             consumer->timeout_ms = TIMEOUT_MIN_MS;
+            consumer->rereads = (struct retry){0};
         }
+    } else {
+        if (consumer->rereads.attempts == 0) {
+            consumer->rereads = retry_begin(RETRY_MS, retry_limit_ms());
+        }
+        is_done = retry_next(&consumer->rereads) || give_up(consumer);
     }
     pipeline_release(&pipeline);
     buf_clear(&consumer->token);
@@ -697,7 +722,7 @@ static void take_siblings(const redisReply *reply, struct arena *arena, struct c
             change->error = "the reply of RF.GET is malformed";
             return;
         }
-        int64_t ttl_ms = map->element[7]->integer, now_ms = progress_unix_ms();
+        int64_t ttl_ms = map->element[7]->integer, now_ms = clock_unix_ms();
         siblings[i] =
             (struct rdb_sibling){ttl_ms < 0 ? 0 : now_ms + MIN(ttl_ms, INT64_MAX - now_ms),
                                  redis_reply_bytes(map->element[1])};
@@ -868,28 +893,27 @@ static bool visit_entries(struct consumer *consumer, const redisReply *list,
     return is_done;
 }
 
-/* Release 2.3 answers the first of these with a syntax error, and release 2.0 both. */
-static const char *const SIBLING_OPTIONS[] = {"WITHSIBLINGS", "SIBLINGS"};
-
+/* Release 2.3 answers WITHSIBLINGS with a syntax error, and only flags the keys with siblings. */
 static redisReply *request_batch(struct consumer *consumer, unsigned block_ms)
 {
     char digits[RDB_INTEGER_TEXT_SIZE];
-    struct bytes options[] = {
-        {NULL, 0}, BYTES_LITERAL("BLOCK"), rdb_format_integer(block_ms, digits)};
+    struct bytes options[] = {BYTES_LITERAL("WITHSIBLINGS"), BYTES_LITERAL("BLOCK"),
+                              rdb_format_integer(block_ms, digits)};
     size_t count = block_ms > 0 ? 3 : 1;
 
-    while (consumer->options.wants_siblings &&
-           consumer->lacked_count < ARRAY_COUNT(SIBLING_OPTIONS)) {
-        unsigned tried = consumer->lacked_count;
-        options[0] = bytes_of(SIBLING_OPTIONS[tried]);
+    if (!consumer->options.wants_siblings) {
+        return call_changes(consumer, "READ", options + 1, count - 1);
+    }
+    if (!consumer->lacks_lists) {
         redisReply *reply = call_changes(consumer, "READ", options, count);
         if (!redis_reply_has_code(reply, "ERR")) {
             return reply;
         }
         freeReplyObject(reply);
-        consumer->lacked_count = tried + 1;
+        consumer->lacks_lists = true;
     }
-    return call_changes(consumer, "READ", options + 1, count - 1);
+    options[0] = BYTES_LITERAL("SIBLINGS");
+    return call_changes(consumer, "READ", options, count);
 }
 
 /* Return true if the cluster reports logged writes or whole partitions that the consumer lacks. */
@@ -916,8 +940,8 @@ static void check_stall(struct consumer *consumer, struct consumer_batch *batch)
     if (batch->changes_count > 0 || batch->pending_count == 0) {
         consumer->waiting_ms = 0;
     } else if (consumer->waiting_ms == 0) {
-        consumer->waiting_ms = progress_now_ms();
-    } else if (progress_now_ms() - consumer->waiting_ms >= STALL_MS) {
+        consumer->waiting_ms = clock_now_ms();
+    } else if (clock_now_ms() - consumer->waiting_ms >= CONSUMER_STALL_MS) {
         if (has_backlog(consumer)) {
             consumer->waiting_ms = 0;
         } else {
@@ -936,9 +960,9 @@ bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_v
         return visit_unconfirmed(consumer, visitor);
     }
     forget_batch(consumer);
-    if (consumer->client != NULL && progress_now_ms() >= consumer->refreshed_ms + REFRESH_MS) {
+    if (consumer->client != NULL && clock_now_ms() >= consumer->refreshed_ms + REFRESH_MS) {
         consumer->node = nodes_refresh(&consumer->nodes, consumer->node, consumer->client);
-        consumer->refreshed_ms = progress_now_ms();
+        consumer->refreshed_ms = clock_now_ms();
     }
     redisReply *reply = request_batch(consumer, block_ms);
     consumer->has_failed_over = false;

@@ -1,15 +1,13 @@
 /* cli/changes/consumer.h - reads the change stream of a cluster through RF.CHANGES.
  *
  * The consumer fetches the values that the stream only names. It repeats a request through the next
- * node after a temporary error or a failed connection, for as long as it is not interrupted. The
+ * node after a temporary error or a failed connection, for up to retry_limit_ms(). The
  * cursor is in the cluster. On each new connection, the consumer verifies with its last token
  * (position.h) that the cluster has not gone back in time. */
 #pragma once
 
 #include "client/redis_client.h"
 #include "redis/rdb/file.h"
-
-#include <signal.h>
 
 struct consumer;
 struct progress;
@@ -23,6 +21,8 @@ enum change_kind {
 };
 
 enum { CHANGE_ALL_DATABASES = -1 };
+/* Twice the time within which a cluster that has its quorums makes progress. */
+enum { CONSUMER_STALL_MS = 20 * 1000 };
 
 /* One entry of the stream. Its memory is borrowed for a visit. */
 struct change {
@@ -33,7 +33,7 @@ struct change {
     int64_t expiry_ms;  /* Unix ms; 0: never. */
     struct bytes value; /* An RDB object with its type byte (redis/rdb/object.h). */
     const char *error;  /* Why the value is missing, or NULL. */
-    bool has_siblings;  /* The key has further values. Nodes of release 2.0 do not say so. */
+    bool has_siblings;  /* The key has further values. */
     /* With `wants_siblings`: all values of such a key, newest first, unless there is an `error`. */
     const struct rdb_sibling *siblings;
     size_t siblings_count;
@@ -53,8 +53,8 @@ struct consumer_batch {
     /* The partitions that had changes or could not be checked. If it is 0, every write that the
      * cluster had acknowledged before the read was in an acknowledged batch. */
     uint64_t pending_count;
-    /* Nothing has arrived for several seconds, and the pending writes are in no log. They may come
-     * only when a member returns, so a subcommand that must end reports CONSUMER_STALLED. */
+    /* Nothing has arrived for CONSUMER_STALL_MS, and the pending writes are in no log. They may
+     * come only when a member returns, so a subcommand that must end reports CONSUMER_STALLED. */
     bool is_stalled;
 };
 
@@ -70,11 +70,10 @@ struct consumer_options {
     const char *host;       /* A node, which supplies the addresses of the others. */
     int port;
     const struct redis_client_options *client;
-    bool saves_position;                         /* The last token outlives the process. */
-    bool wants_siblings;                         /* Changes have the values of all siblings. */
-    size_t value_size_max;                       /* A larger value is not fetched. */
-    struct progress *progress;                   /* It is cleared before each message. */
-    const volatile sig_atomic_t *is_interrupted; /* Once it is set, few requests are repeated. */
+    bool saves_position;       /* The last token outlives the process. */
+    bool wants_siblings;       /* Changes have the values of all siblings. */
+    size_t value_size_max;     /* A larger value is not fetched. */
+    struct progress *progress; /* It is cleared before each message. */
 };
 
 /* Find the nodes. Return NULL after printing an error. */
@@ -94,7 +93,7 @@ bool consumer_is_rolled_back(const struct consumer *consumer);
 bool consumer_has_position(const struct consumer *consumer);
 
 /* The functions below return false or NULL after printing an error that a retry cannot cure, or
- * that has lasted beyond an interruption. */
+ * that has lasted beyond the limit or an interruption. */
 
 /* Set `*exists` to whether the cursor exists and the user may read it. */
 MUST_CHECK bool consumer_exists(struct consumer *consumer, bool *exists);
@@ -107,7 +106,7 @@ MUST_CHECK bool consumer_delete(struct consumer *consumer, bool *has_existed);
 MUST_CHECK bool consumer_read(struct consumer *consumer, unsigned block_ms,
                               struct change_visitor visitor, struct consumer_batch *batch);
 /* Move the cursor past the last batch. Until then, the next read delivers its keys again. That
- * also happens if a node fails meanwhile, which is no error. */
+ * also happens if a node fails meanwhile, which is no error unless it recurs up to the limit. */
 MUST_CHECK bool consumer_acknowledge(struct consumer *consumer);
 /* Read what PEXPIRETIME returns for `count` keys into `times`. */
 MUST_CHECK bool consumer_read_expiries(struct consumer *consumer, unsigned database,

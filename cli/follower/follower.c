@@ -7,6 +7,8 @@
 #include "cli/follower/key_file.h"
 #include "cli/follower/large_keys.h"
 #include "cli/follower/stale_keys.h"
+#include "client/clock.h"
+#include "client/interrupt.h"
 #include "quorum/record/cursor.h"
 #include "redis/rdb/file.h"
 #include "redis/types/generic/export.h"
@@ -22,8 +24,9 @@ enum {
     LARGE_PAUSE_MS = 1000,  /* Between two rounds, because a snapshot briefly delays writes. */
     TURN_MS = 50,           /* The least time that a round gets between two batches. */
     BLOCK_MS = 250,
-    DRAIN_MS = 10 * 1000, /* For how long changes may keep arriving after an interruption. */
-    FEW_KEYS = 10,        /* A database that shrinks by fewer keys does not count as emptied. */
+    /* For how long changes may keep arriving after an interruption. A stall shows before that. */
+    DRAIN_MS = CONSUMER_STALL_MS + 5000,
+    FEW_KEYS = 10, /* A database that shrinks by fewer keys does not count as emptied. */
 };
 
 /* What the changes of the current batch have left to do. */
@@ -331,7 +334,7 @@ static void take_turn(struct follower *follower, bool may_block)
     bool is_done = true;
 
     if (large_keys_count(follower->large) < LARGE_KEYS_MAX) {
-        follower->is_last_read_final = *follower->options.is_interrupted;
+        follower->is_last_read_final = interrupt_is_requested();
         is_done = consumer_read(follower->consumer, may_block && is_idle ? BLOCK_MS : 0,
                                 (struct change_visitor){visit, follower}, &follower->last) &&
                   end_batch(follower) && note_failures(follower) &&
@@ -344,7 +347,7 @@ static void take_turn(struct follower *follower, bool may_block)
     bool may_flush = large_keys_count(follower->large) == 0 && !is_incomplete(follower);
     follower->has_failed =
         !is_done || !stale_keys_step(&follower->stale, may_flush) || !note_failures(follower);
-    follower->next_turn_ms = progress_now_ms() + TURN_MS;
+    follower->next_turn_ms = clock_now_ms() + TURN_MS;
     show_progress(follower);
 }
 
@@ -353,16 +356,16 @@ static void on_tick(void *context)
 {
     struct follower *follower = context;
 
-    if (!*follower->options.is_interrupted) {
+    if (!interrupt_is_requested()) {
         return;
     }
     if (follower->interrupted_ms == 0) {
         progress_clear(loader_progress(follower->loader));
         fprintf(stderr, "catching up; a second signal ends the import at once\n");
-        follower->interrupted_ms = progress_now_ms();
+        follower->interrupted_ms = clock_now_ms();
     }
     if (follower->last.pending_count > 0 && !follower->last.is_stalled &&
-        progress_now_ms() - follower->interrupted_ms > DRAIN_MS) {
+        clock_now_ms() - follower->interrupted_ms > DRAIN_MS) {
         loader_stop(follower->loader,
                     "the target has not caught up within %d s of the signal; stop the writes to "
                     "the source, and run the same command to resume",
@@ -375,7 +378,7 @@ static void on_large_tick(void *context)
 {
     struct follower *follower = context;
 
-    if (!follower->has_failed && progress_now_ms() >= follower->next_turn_ms) {
+    if (!follower->has_failed && clock_now_ms() >= follower->next_turn_ms) {
         take_turn(follower, false /* may_block */);
     }
     if (follower->has_failed) {
@@ -385,14 +388,14 @@ static void on_large_tick(void *context)
 
 static void copy_large_keys(struct follower *follower)
 {
-    static const volatile sig_atomic_t NEVER = 0; /* on_tick ends the work. */
     struct cluster_snapshot_options source = {.subcommand = "import",
                                               .client = follower->options.source->options,
-                                              .is_interrupted = &NEVER};
+                                              .ignores_interrupt =
+                                                  true /* on_tick ends the work. */};
 
     source.host = consumer_node(follower->consumer, &source.port);
     follower->has_failed = !large_keys_copy(follower->large, &source) || follower->has_failed;
-    follower->next_round_ms = progress_now_ms() + LARGE_PAUSE_MS;
+    follower->next_round_ms = clock_now_ms() + LARGE_PAUSE_MS;
 }
 
 static void follow(struct follower *follower)
@@ -402,7 +405,7 @@ static void follow(struct follower *follower)
     while (!follower->has_failed && !(follower->is_last_read_final && is_drained(follower))) {
         size_t large_count = large_keys_count(follower->large);
         if (large_count >= LARGE_KEYS_MAX ||
-            (large_count > 0 && progress_now_ms() >= follower->next_round_ms)) {
+            (large_count > 0 && clock_now_ms() >= follower->next_round_ms)) {
             copy_large_keys(follower);
         }
         if (!follower->has_failed) {
@@ -476,8 +479,7 @@ static struct consumer_options mark_of(struct follower *follower)
                                      .port = follower->options.port,
                                      .client = follower->options.client,
                                      .value_size_max = LARGE_SIZE,
-                                     .progress = loader_progress(follower->loader),
-                                     .is_interrupted = follower->options.is_interrupted};
+                                     .progress = loader_progress(follower->loader)};
 }
 
 /* A source that was emptied key by key sends no reset, so only its size shows that. */
@@ -634,8 +636,7 @@ static bool open_connections(struct follower *follower)
                                                 .saves_position = true,
                                                 .wants_siblings = true,
                                                 .value_size_max = LARGE_SIZE,
-                                                .progress = loader_progress(follower->loader),
-                                                .is_interrupted = options->is_interrupted});
+                                                .progress = loader_progress(follower->loader)});
     if (follower->consumer != NULL && id[0] != '\0' &&
         strcmp(consumer_cluster_id(follower->consumer), id) == 0) {
         loader_stop(follower->loader,

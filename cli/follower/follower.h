@@ -10,8 +10,6 @@
 #include "cli/bulk/loader.h"
 #include "cli/import/source.h"
 
-#include <signal.h>
-
 /* The pointers are borrowed. */
 struct follower_options {
     const struct source *source;
@@ -21,7 +19,6 @@ struct follower_options {
     const char *name; /* Of the consumer; NULL for the default. */
     bool overwrites;  /* The follower starts even if that may destroy data of the target. */
     const char *temporary_directory;
-    const volatile sig_atomic_t *is_interrupted; /* A signal handler sets it to end the work. */
 };
 
 enum follower_result {

@@ -3,6 +3,7 @@
 #include "base/list.h"
 #include "cli/bulk/loader.h"
 #include "cli/follower/key_file.h"
+#include "client/clock.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/file.h"
 #include "redis/types/generic/export.h"
@@ -193,7 +194,7 @@ static bool write_value(struct large_keys *large, struct snapshot_reader *reader
     }
     int64_t last_ms = rdb_record_last_expiry_ms(
         &(struct rdb_record){.expiry_ms = value->expiry_ms, .siblings = item->siblings});
-    if (last_ms != 0 && last_ms <= progress_unix_ms()) {
+    if (last_ms != 0 && last_ms <= clock_unix_ms()) {
         delete (loader, key->database, key->name);
     }
     return true;

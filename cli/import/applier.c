@@ -4,6 +4,7 @@
 #include "cli/bulk/loader.h"
 #include "cli/import/recopy.h"
 #include "cli/import/replication/expiries.h"
+#include "client/clock.h"
 #include "redis/rdb/scalar.h"
 
 #include <hiredis/hiredis.h>
@@ -215,13 +216,13 @@ static bool try_copies(struct applier *applier, const struct replicated *writes,
 static bool try_writes(struct applier *applier, const struct replicated *writes, size_t count)
 {
     const char **errors = ARENA_ARRAY(&applier->arena, const char *, count);
-    struct expiries_span span = {.sent_ms = progress_unix_ms()};
+    struct expiries_span span = {.sent_ms = clock_unix_ms()};
 
     if (!try_copies(applier, writes, count, errors) ||
         !try_transaction(applier, writes, count, errors)) {
         return false;
     }
-    span.done_ms = progress_unix_ms();
+    span.done_ms = clock_unix_ms();
     for (size_t i = 0; i < count; i++) {
         finish_write(applier, &writes[i], errors[i], span);
     }
@@ -293,7 +294,7 @@ static void apply_scripting(struct applier *applier, const struct replicated *ch
 static void apply_alone(struct applier *applier, const struct replicated *command)
 {
     struct loader *loader = applier->options.loader;
-    int64_t now_ms = progress_unix_ms();
+    int64_t now_ms = clock_unix_ms();
 
     if (command->kind == REPLICATED_WRITE) {
         finish_write(applier, command, loader_check_arguments(loader, command->argv, command->argc),

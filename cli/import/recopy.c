@@ -6,6 +6,7 @@
 #include "base/map.h"
 #include "cli/bulk/loader.h"
 #include "cli/import/replication/sync.h"
+#include "client/clock.h"
 #include "config/parse.h"
 #include "redis/rdb/object.h"
 #include "redis/rdb/payload.h"
@@ -185,7 +186,7 @@ static bool store(struct recopy *recopy, struct entry *entry, const redisReply *
     if (dump->type == REDIS_REPLY_STRING && !is_empty_hash(dump)) {
         entry->payload =
             (struct bytes){memcpy(mem_alloc(dump->len), dump->str, dump->len), dump->len};
-        entry->expiry_ms = ttl_ms < 0 ? 0 : progress_unix_ms() + ttl_ms;
+        entry->expiry_ms = ttl_ms < 0 ? 0 : clock_unix_ms() + ttl_ms;
     }
     recopy->fetched_size += entry->payload.size;
     list_remove(&entry->item);
@@ -225,7 +226,7 @@ void recopy_fetch(struct recopy *recopy, const char *id)
     size_t count = 0;
 
     if (list_empty(&recopy->unread) || recopy->fetched_size >= FETCHED_SIZE_MAX ||
-        progress_now_ms() < recopy->retry_ms) {
+        clock_now_ms() < recopy->retry_ms) {
         return;
     }
     if (recopy->client == NULL) {
@@ -242,7 +243,7 @@ void recopy_fetch(struct recopy *recopy, const char *id)
     if (count > 0) {
         redis_client_free(recopy->client);
         recopy->client = NULL;
-        recopy->retry_ms = progress_now_ms() + RETRY_MS;
+        recopy->retry_ms = clock_now_ms() + RETRY_MS;
     }
 }
 

@@ -3,7 +3,7 @@
 
 #include "cli/import/replication/sync.h"
 #include "cli/import/spool.h"
-#include "client/progress.h"
+#include "client/clock.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>
@@ -50,7 +50,7 @@ static PRINTF_LIKE(3, 4) void disconnect(struct source_link *link, enum source_l
     vsnprintf(link->error, sizeof(link->error), format, arguments);
     va_end(arguments);
     link->status.state = link->status.state == SOURCE_LINK_SNAPSHOT ? SOURCE_LINK_FAILED : state;
-    link->closed_ms = progress_now_ms();
+    link->closed_ms = clock_now_ms();
     redis_client_free(link->client);
     link->client = NULL;
 }
@@ -65,7 +65,7 @@ static void fail_file(struct source_link *link)
 
 static int64_t read_clock_lead_ms(struct redis_client *client)
 {
-    int64_t asked_ms = progress_unix_ms(), now_us;
+    int64_t asked_ms = clock_unix_ms(), now_us;
     redisReply *info = redis_client_command(client, "INFO server");
     char text[32];
     bool is_known = redis_reply_info_field(info, "server_time_usec", text, sizeof(text)) &&
@@ -103,7 +103,7 @@ static void request_sync(struct source_link *link)
     redis_client_append(client, ARRAY_COUNT(argv), argv);
     link->client = client;
     link->sync = (struct sync_parser){0};
-    link->received_ms = progress_now_ms();
+    link->received_ms = clock_now_ms();
     link->status.state = is_first ? SOURCE_LINK_SNAPSHOT : SOURCE_LINK_RESUMING;
     if (!redis_client_flush(client)) {
         disconnect(link, redis_client_was_refused(client) ? SOURCE_LINK_FAILED : SOURCE_LINK_DOWN,
@@ -243,7 +243,7 @@ static bool receive(struct source_link *link)
     if (input.size == 0) {
         return false;
     }
-    link->received_ms = progress_now_ms();
+    link->received_ms = clock_now_ms();
     if (link->status.state != SOURCE_LINK_UP) {
         receive_answer(link, &input);
     }
@@ -263,20 +263,20 @@ static void send_acknowledgement(struct source_link *link)
     snprintf(digits, sizeof(digits), "%" PRIu64, link->acknowledged_offset);
     const struct bytes argv[] = {BYTES_LITERAL("REPLCONF"), BYTES_LITERAL("ACK"), bytes_of(digits)};
     redis_client_append(link->client, ARRAY_COUNT(argv), argv);
-    link->acknowledged_ms = progress_now_ms();
+    link->acknowledged_ms = clock_now_ms();
 }
 
 void source_link_poll(struct source_link *link, int timeout_ms)
 {
     if (link->status.state == SOURCE_LINK_DOWN &&
-        progress_now_ms() - link->closed_ms >= RECONNECT_MS) {
+        clock_now_ms() - link->closed_ms >= RECONNECT_MS) {
         request_sync(link);
     }
     if (link->client == NULL) {
         (void)poll(NULL, 0, timeout_ms);
         return;
     }
-    if (progress_now_ms() - link->acknowledged_ms >= ACK_PERIOD_MS) {
+    if (clock_now_ms() - link->acknowledged_ms >= ACK_PERIOD_MS) {
         send_acknowledgement(link);
     }
     for (unsigned i = 0; i < READS_MAX && link->client != NULL; i++) {
@@ -287,7 +287,7 @@ void source_link_poll(struct source_link *link, int timeout_ms)
             disconnect(link, SOURCE_LINK_DOWN, "%s", redis_client_error(link->client));
         } else if (poll(&ready, 1, timeout_ms) > 0) {
             (void)!redis_client_transfer(link->client);
-        } else if (progress_now_ms() - link->received_ms > SILENCE_MS) {
+        } else if (clock_now_ms() - link->received_ms > SILENCE_MS) {
             disconnect(link, SOURCE_LINK_DOWN, "nothing has arrived for %d s", SILENCE_MS / 1000);
         } else {
             break;
@@ -339,5 +339,5 @@ uint64_t source_link_lag_ms(const struct source_link *link)
 {
     const struct arrival *arrivals = (const void *)link->arrivals.data;
 
-    return link->arrivals.size == 0 ? 0 : progress_now_ms() - arrivals[0].time_ms;
+    return link->arrivals.size == 0 ? 0 : clock_now_ms() - arrivals[0].time_ms;
 }

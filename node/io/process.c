@@ -145,21 +145,6 @@ unsigned process_count_cores(void)
     return (unsigned)cores;
 }
 
-uint64_t process_now_ms(void)
-{
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NS_PER_MS;
-}
-
-void process_sleep_ms(long ms)
-{
-    const struct timespec time = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * (long)NS_PER_MS};
-
-    (void)nanosleep(&time, NULL);
-}
-
 static void exit_on_signal(int number)
 {
     _exit(128 + number);

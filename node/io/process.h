@@ -1,4 +1,4 @@
-/* node/io/process.h - the clock, resource usage and limits of this process. */
+/* node/io/process.h - the resource usage and limits of this process. */
 #pragma once
 
 #include "node/env/event.h"
@@ -18,7 +18,3 @@ unsigned process_count_cores(void);
 /* Let SIGTERM and SIGINT end this process also if it is the first one of a container. The kernel
  * does not apply the default action of a signal to such a process. */
 void process_end_on_signals(void);
-/* Return the monotonic time in milliseconds. */
-uint64_t process_now_ms(void);
-/* Block for `ms` milliseconds, or until a signal arrives. Not for use in the event loop. */
-void process_sleep_ms(long ms);

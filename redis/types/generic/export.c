@@ -305,7 +305,7 @@ bool export_find_value(const struct object *object, int64_t wall_ms, struct aren
            !page_head_has_ended(value->type, value->payload, wall_ms);
 }
 
-bool export_is_marker(uint64_t database, struct bytes key)
+static bool is_marker(uint64_t database, struct bytes key)
 {
     return database == 0 && bytes_equal(key, BYTES_LITERAL(RESTORE_MARKER_KEY));
 }
@@ -359,7 +359,7 @@ enum export_kind export_decode(struct bytes stored_key, const struct object *obj
     if (key->database >= QUORUM_DATABASES) {
         return catalog_is_code_record(key->database, key->user) ? EXPORT_LIBRARY : EXPORT_NOTHING;
     }
-    return export_is_marker(key->database, key->user) ? EXPORT_MARKER : EXPORT_KEY;
+    return is_marker(key->database, key->user) ? EXPORT_MARKER : EXPORT_KEY;
 }
 
 bool export_has_field_ttls(const struct version *value)

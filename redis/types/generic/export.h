@@ -49,8 +49,6 @@ struct export_pages {
  * Return false if the key does not exist then. */
 MUST_CHECK bool export_find_value(const struct object *object, int64_t wall_ms, struct arena *arena,
                                   struct version *value);
-/* Return whether a client's key is RESTORE_MARKER_KEY. */
-bool export_is_marker(uint64_t database, struct bytes key);
 /* Return what a record means for a copy as of `wall_ms` (Unix ms). Unless that is EXPORT_NOTHING,
  * `*item` is valid, and points into the record and into memory from `arena`. */
 enum export_kind export_decode(struct bytes stored_key, const struct object *object,

@@ -6,6 +6,7 @@
 #include "cli/backup/accident.h"
 #include "cli/backup/layer_writer.h"
 #include "cli/backup/read_back.h"
+#include "client/clock.h"
 #include "client/progress.h"
 #include "tests/lib/unit.h"
 
@@ -37,7 +38,7 @@ static void begin(void)
     ck_assert(location_begin_writing(world.location, false /* waits */));
     layers_init(&world.layers, world.location);
     world.inventory = inventory_new(&world.layers);
-    world.start_ms = progress_unix_ms() - 2 * YEAR;
+    world.start_ms = clock_unix_ms() - 2 * YEAR;
 }
 
 static void end(void)
@@ -144,9 +145,7 @@ TEST(a_chain_that_the_list_omits_needs_a_replacement_too)
 
 TEST(a_chain_is_read_back_in_turns_while_it_grows)
 {
-    static const volatile sig_atomic_t IS_INTERRUPTED = 0;
-    const struct read_back_turn turn = {&world.layers, &(struct progress){0}, .end_ms = 0,
-                                        .is_interrupted = &IS_INTERRUPTED};
+    const struct read_back_turn turn = {&world.layers, &(struct progress){0}, .end_ms = 0};
     struct read_back state = {0};
 
     begin();

@@ -409,13 +409,12 @@ TEST(the_environment_overrides_the_file_but_not_the_command_line)
 
 TEST(the_variables_of_kubernetes_and_of_the_subcommands_are_no_options)
 {
-    static const char *const NAMES[] = {"RINGFORT_PORT",          "RINGFORT_SERVICE_HOST",
-                                        "RINGFORT_SERVICE_PORT",  "RINGFORT_PORT_6379_TCP",
-                                        "RINGFORT_USER",          "RINGFORT_PASSWORD",
-                                        "RINGFORT_PASSWORD_FILE", "RINGFORT_TLS",
-                                        "RINGFORT_CACERT",        "RINGFORT_CERT",
-                                        "RINGFORT_KEY",           "RINGFORT_SNI",
-                                        "RINGFORT_INSECURE",      "RINGFORT_"};
+    static const char *const NAMES[] = {
+        "RINGFORT_PORT",          "RINGFORT_SERVICE_HOST", "RINGFORT_SERVICE_PORT",
+        "RINGFORT_PORT_6379_TCP", "RINGFORT_USER",         "RINGFORT_PASSWORD",
+        "RINGFORT_PASSWORD_FILE", "RINGFORT_TLS",          "RINGFORT_CACERT",
+        "RINGFORT_CERT",          "RINGFORT_KEY",          "RINGFORT_SNI",
+        "RINGFORT_INSECURE",      "RINGFORT_RETRY_S",      "RINGFORT_"};
 
     given();
     for (size_t i = 0; i < ARRAY_COUNT(NAMES); i++) {
