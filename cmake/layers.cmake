@@ -76,6 +76,11 @@ file(GLOB files CONFIGURE_DEPENDS storage/rocks*.c)
 folder_library(rf_storage_rocks FILES ${files}
   LINK rf_storage rocksdb_static Threads::Threads ${CMAKE_DL_LIBS})
 
+# node/io/disk_wait.c times these calls of RocksDB.
+foreach(call pread readahead write)
+  target_link_options(rf_node_io INTERFACE LINKER:--wrap=${call} LINKER:--undefined=__wrap_${call})
+endforeach()
+
 # Embed the files of the web console in the program.
 find_file(CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_DEFAULT_PATH REQUIRED)
 file(GLOB CONSOLE_FILES CONFIGURE_DEPENDS node/http/console/*)

@@ -720,21 +720,6 @@ static const char *failure(struct storage *storage)
     return rocks_failure_message(&rocks_of(storage)->failures);
 }
 
-void rocks_measure_stalls(void)
-{
-    rocksdb_set_perf_level(rocksdb_enable_time_except_for_mutex);
-}
-
-uint64_t rocks_take_stall_ns(void)
-{
-    rocksdb_perfcontext_t *context = rocksdb_perfcontext_create(); /* Of this thread. */
-    uint64_t stall_ns = rocksdb_perfcontext_metric(context, rocksdb_write_delay_time);
-
-    rocksdb_perfcontext_reset(context);
-    rocksdb_perfcontext_destroy(context);
-    return stall_ns;
-}
-
 static void set_snapshot_locked(struct rocks *rocks, uint32_t number, bool is_held)
 {
     ASSERT(number - 1 < SNAPSHOTS_COUNT);

@@ -68,13 +68,6 @@ MUST_CHECK enum err rocks_open(const struct rocks_options *options, struct stora
  * NULL if the option is in effect or was not set. */
 const char *rocks_zero_fill_obstacle(struct storage *storage);
 
-/* Begin to measure the write stalls of the calling thread, in all stores. */
-void rocks_measure_stalls(void);
-/* Return for how many nanoseconds RocksDB has held back the commits of the calling thread since the
- * last call, so that flushes and compactions could catch up. That happens under heavy writes on any
- * disk. The result is 0 without rocks_measure_stalls. */
-uint64_t rocks_take_stall_ns(void);
-
 /* Return true if the store has outgrown the filters that its files hold, and needs rocks_reopen.
  * That would end its snapshots, so the limits are doubled while it has any. */
 bool rocks_needs_reopen(struct storage *storage);

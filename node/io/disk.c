@@ -12,7 +12,6 @@
 #include "node/io/memory_budget.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
-#include "storage/rocks.h"
 #include "storage/rocks_blobs.h"
 
 enum {
@@ -37,9 +36,8 @@ static const uint64_t COMPACTION_LOG_NS = 60 * NS_PER_SECOND;
 struct disk_task {
     uv_work_t work;
     struct disk *disk;
-    struct list link;   /* In one of the lists of struct disk. */
-    uint64_t queued_ns; /* When the task was started, perhaps only to wait. */
-    uint64_t began_ns;  /* When the task entered the thread pool. */
+    struct list link; /* In one of the lists of struct disk. */
+    struct disk_timer timer;
     uv_work_cb on_work;
     uv_after_work_cb on_done;
     uint64_t id; /* The id of a scan. */
@@ -48,8 +46,7 @@ struct disk_task {
     struct storage_read *reads;
     uint64_t *read_ids;
     size_t reads_count, reads_max;
-    uint64_t took_ns, ended_ns; /* Of a worker's reads. */
-    bool is_scan;               /* Or a drop. Both can take long on a healthy disk. */
+    uint64_t took_ns; /* Of a worker's reads. */
     struct storage_drop drop;
     enum storage_dropped dropped;
     const struct fill_piece *piece; /* Of a load, in `arena` like its report. */
@@ -225,14 +222,13 @@ static void write_commits(struct disk *disk)
         storage_set_snapshot(disk->storage, write.snapshot.number, write.snapshot.is_held);
     } else {
         commit_write_visit(&write, store_change, disk->storage);
+        disk_timer_use(&disk->write_timer);
         commit_or_die(disk);
+        disk_timer_use(NULL);
         commit_shm_note_written(disk->shm, (struct commit_id){write.sequence, write.marker.hash});
     }
     commit_write_release(&write);
-    uint64_t stall_ns = rocks_take_stall_ns();
     uv_mutex_lock(&disk->mutex);
-    uint64_t took_ns = uv_hrtime() - disk->write_ns;
-    disk_wait_add(&disk->writes, took_ns - MIN(stall_ns, took_ns));
     uv_cond_signal(&disk->on_written);
     if (commit_queue_end_write(&disk->queue, &write)) {
         wake_loop(disk);
@@ -308,7 +304,6 @@ static void thread_main(void *context)
 {
     struct disk *disk = context;
 
-    rocks_measure_stalls();
     uv_mutex_lock(&disk->mutex);
     while (!disk->is_stopping) {
         bool writes = commit_queue_is_write_due(&disk->queue);
@@ -435,17 +430,26 @@ static struct disk_task *task_new(struct disk *disk, size_t arena_size)
     struct disk_task *task = mem_alloc_zero(1, sizeof(*task));
     task->disk = disk;
     task->work.data = task;
+    task->timer.wait = &disk->reads;
     list_init(&task->link);
     arena_init(&task->arena, arena_size);
     return task;
 }
 
+static void task_work(uv_work_t *work)
+{
+    struct disk_task *task = work->data;
+
+    disk_timer_use(&task->timer);
+    task->on_work(work);
+    disk_timer_use(NULL);
+}
+
 static void task_run(struct disk_task *task)
 {
     task->disk->running_count++;
-    task->began_ns = uv_hrtime();
     list_push_back(&task->disk->tasks_running, &task->link);
-    int result = uv_queue_work(&task->disk->loop->uv, &task->work, task->on_work, task->on_done);
+    int result = uv_queue_work(&task->disk->loop->uv, &task->work, task_work, task->on_done);
     ASSERT(result == 0);
 }
 
@@ -472,7 +476,6 @@ static void task_start(struct disk_task *task, uv_work_cb on_work, uv_after_work
 
     task->on_work = on_work;
     task->on_done = on_done;
-    task->queued_ns = uv_hrtime();
     disk->tasks_count++;
     if (may_run_task(disk)) {
         task_run(task);
@@ -523,8 +526,7 @@ static void read_work(uv_work_t *work)
     uint64_t began_ns = uv_hrtime();
 
     storage_get_many(disk->storage, task->family, task->reads, task->reads_count);
-    task->ended_ns = uv_hrtime();
-    task->took_ns = task->ended_ns - began_ns;
+    task->took_ns = uv_hrtime() - began_ns;
 }
 
 /* Deliver the results of a read task, and free it. */
@@ -548,7 +550,6 @@ static void read_done(uv_work_t *work, int status)
     ASSERT(status == 0); /* Nothing is ever cancelled. */
     uint64_t each_ns = MIN(task->took_ns / task->reads_count, (uint64_t)READ_TASK_NS);
     disk->read_ns = (disk->read_ns * (READ_NS_WEIGHT - 1) + each_ns) / READ_NS_WEIGHT;
-    disk_wait_add(&disk->reads, task->ended_ns - task->queued_ns);
     disk->first_reads_left -= MIN(disk->first_reads_left, task->reads_count);
     for (size_t i = 0; i < task->reads_count; i++) {
         disk->largest_size = MAX(disk->largest_size, task->reads[i].value.size);
@@ -680,7 +681,6 @@ static void start_scans(struct disk *disk, struct commit_position written)
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range)
 {
     struct disk_task *task = task_new(disk, SCAN_ARENA_SIZE);
-    task->is_scan = true;
     task->id = id;
     task->range = *range;
     task->range.from = arena_copy_bytes(&task->arena, range->from);
@@ -716,7 +716,6 @@ void disk_drop(struct disk *disk, const struct storage_drop *drop)
 {
     struct disk_task *task = task_new(disk, READ_ARENA_SIZE);
 
-    task->is_scan = true;
     task->drop = *drop;
     task_start(task, drop_work, drop_done);
 }
@@ -813,7 +812,6 @@ static void probe_read_work(uv_work_t *work)
     struct disk_task *task = work->data;
 
     disk_wait_probe_read(task->disk->options->data_dir);
-    task->ended_ns = uv_hrtime();
 }
 
 static void probe_read_done(uv_work_t *work, int status)
@@ -821,57 +819,60 @@ static void probe_read_done(uv_work_t *work, int status)
     struct disk_task *task = work->data;
 
     ASSERT(status == 0);
-    task->disk->probed_read_ns = task->ended_ns - task->queued_ns;
     task_finished(task);
     task_free(task);
 }
 
-/* Return the time of the reads that have finished. A node whose reads are slow soon gets none,
- * because the others avoid it. Without a probe it would seem to have recovered. A probe only
- * confirms what real reads have shown, because those may be served by the page cache. */
+/* Return the time of the reads that have finished. A node whose reads are slow soon gets none but
+ * those that the page cache serves, because the others avoid it. Without a probe it would seem to
+ * have recovered. A probe only confirms what real reads have shown, because a node may need no
+ * others. */
 static uint64_t watch_reads(struct disk *disk)
 {
-    uint64_t wait_ns = disk_wait_take(&disk->reads);
+    uint64_t real_ns = disk_wait_take(&disk->reads);
+    uint64_t probed_ns = disk_wait_take(&disk->probed_reads);
 
-    if (wait_ns > 0) {
-        disk->real_read_ns = wait_ns;
-    } else {
-        wait_ns = MIN(disk->probed_read_ns, disk->real_read_ns);
+    if (real_ns >= PROBE_READ_MS * NS_PER_MS) {
+        disk->slow_read_ns = real_ns;
     }
-    disk->probed_read_ns = 0;
+    uint64_t wait_ns = MAX(real_ns, MIN(probed_ns, disk->slow_read_ns));
     if (wait_ns >= PROBE_READ_MS * NS_PER_MS && list_empty(&disk->tasks_waiting)) {
-        task_start(task_new(disk, READ_ARENA_SIZE), probe_read_work, probe_read_done);
+        struct disk_task *task = task_new(disk, READ_ARENA_SIZE);
+        task->timer.wait = &disk->probed_reads;
+        task_start(task, probe_read_work, probe_read_done);
     }
     return wait_ns;
 }
 
 static uint64_t sample_wait_ms(struct disk *disk)
 {
-    uint64_t reads_ns = watch_reads(disk);
-    uint64_t now_ns = uv_hrtime(), oldest_ns = now_ns;
+    uint64_t reads_ns = watch_reads(disk), writes_ns = disk_wait_take(&disk->writes);
+    uint64_t now_ns = uv_hrtime();
+    uint64_t oldest_ns = disk_timer_running_ns(&disk->write_timer, now_ns);
 
     LIST_FOR (item, &disk->tasks_running) {
         const struct disk_task *task = CONTAINER_OF(item, struct disk_task, link);
-        /* A scan over many deleted records is slow on any disk. It counts if it holds up others. */
-        if (!task->is_scan || !list_empty(&disk->tasks_waiting)) {
-            oldest_ns = MIN(oldest_ns, task->began_ns);
-        }
+        uint64_t running_ns = disk_timer_running_ns(&task->timer, now_ns);
+        oldest_ns = MAX(oldest_ns, running_ns);
     }
     uv_mutex_lock(&disk->mutex);
-    uint64_t writes_ns = disk_wait_take(&disk->writes);
-    /* Until a write has ended, it is unknown whether it waits for the disk or in a write stall. */
-    if (disk->queue.is_writing && now_ns >= disk->write_ns + NS_PER_SECOND) {
-        oldest_ns = MIN(oldest_ns, disk->write_ns);
-    }
     if (disk->is_syncing) {
-        oldest_ns = MIN(oldest_ns, disk->sync_ns);
+        oldest_ns = MAX(oldest_ns, now_ns - MIN(disk->sync_ns, now_ns));
     } else if (disk->synced > 0 && now_ns >= disk->sync_ns + PROBE_IDLE_MS * NS_PER_MS) {
         disk->wants_probe = true;
         uv_cond_signal(&disk->wake_thread);
     }
     uv_mutex_unlock(&disk->mutex);
-    disk->is_late = now_ns - oldest_ns >= LATE_MS * NS_PER_MS;
-    return MAX(MAX(reads_ns, writes_ns), now_ns - oldest_ns) / NS_PER_MS;
+    disk->is_late = oldest_ns >= LATE_MS * NS_PER_MS;
+    return MAX(MAX(reads_ns, writes_ns), oldest_ns) / NS_PER_MS;
+}
+
+uint64_t disk_writing_ms(struct disk *disk)
+{
+    uv_mutex_lock(&disk->mutex);
+    uint64_t writing_ns = disk->queue.is_writing ? uv_hrtime() - disk->write_ns : 0;
+    uv_mutex_unlock(&disk->mutex);
+    return writing_ns / NS_PER_MS;
 }
 
 uint64_t disk_watch(struct disk *disk)
@@ -930,6 +931,7 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
     disk->log = log;
     disk->options = options;
     disk->value_max = OBJECT_SIZE_MAX;
+    disk->write_timer.wait = &disk->writes;
     list_init(&disk->scans_waiting);
     list_init(&disk->loads_waiting);
     list_init(&disk->tasks_waiting);

@@ -59,9 +59,11 @@ struct disk {
     struct list tasks_running;                     /* Tasks in the thread pool, the oldest first. */
     struct disk_task *misses;                      /* Reads for disk_start_reads(), or NULL. */
     uint64_t read_ns;                              /* Moving average of a worker's time per key. */
-    struct disk_wait reads;                        /* With their time in tasks_waiting. */
-    uint64_t real_read_ns;                         /* The last result of `reads` that was not 0. */
-    uint64_t probed_read_ns;       /* Of a probe that has ended since disk_watch(), or 0. */
+    struct disk_wait reads;                        /* The system calls of the tasks. */
+    struct disk_wait probed_reads;                 /* See disk_watch(). */
+    struct disk_wait writes;                       /* The writes of commits, and all syncs. */
+    struct disk_timer write_timer;                 /* Of the thread that writes commits. */
+    uint64_t slow_read_ns;         /* The last result of `reads` that has caused a probe. */
     uint64_t wait_ms, sampled_ns;  /* The last result of disk_watch(), and its time. */
     uint64_t cold_count;           /* Consecutive reads that needed a worker. */
     bool is_late;                  /* See tries_memory in disk.c. */
@@ -90,11 +92,10 @@ struct disk {
     struct commit_queue queue;
     struct commit_marker synced_marker; /* Of the last sync. */
     struct duration_histogram fsyncs;
-    struct disk_wait writes; /* The writes and all syncs. */
-    uint64_t write_ns;       /* When the current or last write began. */
-    uint64_t sync_ns;        /* When the current or last sync began. */
-    bool is_syncing;         /* That sync has not finished. Its thread owns commit_marker_file. */
-    bool wants_probe;        /* See disk_watch(). */
+    uint64_t write_ns; /* When the current or last write began. */
+    uint64_t sync_ns;  /* When the current or last sync began. */
+    bool is_syncing;   /* That sync has not finished. Its thread owns commit_marker_file. */
+    bool wants_probe;  /* See disk_watch(). */
     bool is_stopping;
 };
 
@@ -139,14 +140,17 @@ struct duration_histogram disk_fsyncs(struct disk *disk);
 void disk_check(struct disk *disk, const struct storage_stats *stats);
 /* Return how many milliseconds an operation on the disk takes. That is the largest of three times:
  * that of the writes and syncs which have finished since the last call, that of the reads (see
- * disk_wait.h), and the age of the oldest unfinished operation. Write stalls of RocksDB are left
- * out, unless one is still running after a second. Call this function at least once a second. Calls
- * that come much sooner repeat the last result.
+ * disk_wait.h), and the age of the oldest unfinished operation. The time in a queue, in a write
+ * stall of RocksDB or between the reads of a scan is no part of any. Call this function at least
+ * once a second. Calls that come much sooner repeat the last result.
  *
  * The next call must also be able to judge a disk that has no load. If there has been no sync
  * lately, a thread therefore writes and syncs the commit marker again. If the reads have been slow,
  * a worker reads a block. */
 uint64_t disk_watch(struct disk *disk);
+/* Return for how long the store has been working on the running write of commits, or 0. That
+ * includes a write stall. */
+uint64_t disk_writing_ms(struct disk *disk);
 /* Return whether no read, scan, drop or load is in flight. */
 bool disk_is_idle(const struct disk *disk);
 /* Call disk_detach() and close the libuv handles. */

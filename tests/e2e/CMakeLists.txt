@@ -8,6 +8,10 @@ if(TARGET ringfort)
   target_link_libraries(store_dump PRIVATE rf_storage_rocks)
   add_executable(store_corrupt lib/store_corrupt.c)
   target_link_libraries(store_corrupt PRIVATE rf_keyspace rf_storage_rocks)
+  # The library is preloaded into nodes with and without sanitizers, so it is built without any.
+  add_library(volume MODULE lib/volume.c)
+  target_compile_options(volume PRIVATE -fno-sanitize=all)
+  target_link_options(volume PRIVATE -fno-sanitize=all)
 
   # `does` is busy, long or waits, and `seconds` is the expected duration; see cmake/tests.cmake.
   function(end_to_end name does seconds script)
@@ -116,6 +120,9 @@ if(TARGET ringfort)
   end_to_end(hung_disk waits 60 disk/hung_disk.py $<TARGET_FILE:stall>)
   end_to_end(loop_calls busy 30 disk/loop_calls.py)
   end_to_end(slow_disk waits 30 disk/slow_disk.py $<TARGET_FILE:crash_shim>)
+  if(NOT ROCKS_shared) # The reads of a shared RocksDB are not timed: see node/io/disk_wait.h.
+    end_to_end(busy_disk waits 50 disk/busy_disk.py $<TARGET_FILE:volume>)
+  endif()
   end_to_end(metrics waits 20 cluster/metrics.py $<TARGET_FILE:stall>)
   add_test(NAME alert_rules
     COMMAND promtool test rules ${CMAKE_SOURCE_DIR}/packaging/prometheus/alerts_test.yml)

@@ -11,6 +11,7 @@
 #include "tests/lib/unit.h"
 
 enum { EVENTS_MAX = 2 * DISK_RUNNING_MAX * STORAGE_READS_MAX };
+enum { LOG_WRITE_SIZE = 2 << 20 }; /* More than a pipe holds. */
 
 /* A fake store that records its calls. The key "here" is cached and the key "cold" is not. */
 struct noting_store {
@@ -18,6 +19,7 @@ struct noting_store {
     atomic_uint commits, syncs, scans;
     atomic_bool sync_waits; /* Syncs block while this is set. */
     atomic_bool commit_waits, is_committing;
+    int log_fd; /* Unless this is 0, each commit writes LOG_WRITE_SIZE bytes to it. */
     unsigned puts_open;
     uint64_t blob_bytes;
     uint32_t largest_record; /* The record of that name, unless 0. */
@@ -103,6 +105,10 @@ static enum err store_commit(struct storage *storage)
     noting(storage)->commits++;
     noting(storage)->is_committing = true;
     while (noting(storage)->commit_waits) {
+    }
+    static char zeros[LOG_WRITE_SIZE];
+    if (store.log_fd != 0 && write(store.log_fd, zeros, sizeof(zeros)) < 0) {
+        return ERR_IO;
     }
     return noting(storage)->commit_fails ? ERR_IO : OK;
 }
@@ -402,7 +408,76 @@ static void watch_slow_reads(void)
 TEST(only_slow_reads_are_followed_by_a_probe)
 {
     run(watch_slow_reads, 0);
-    ck_assert_uint_gt(disk.probed_read_ns, 0);
+    ck_assert_uint_eq(disk.tasks_count, 0);
+}
+
+enum { HOUR_MS = 3600 * 1000 };
+
+static uint64_t watch_again(void)
+{
+    disk.sampled_ns = 0;
+    return disk_watch(&disk);
+}
+
+static void watch_cached_reads_after_slow_ones(void)
+{
+    disk_wait_add(&disk.probed_reads, 300 * NS_PER_MS);
+    ck_assert_uint_eq(watch_again(), 0);
+    disk_wait_add(&disk.reads, 450 * NS_PER_MS);
+    ck_assert_uint_eq(watch_again(), 450);
+    disk_wait_add(&disk.reads, NS_PER_US);
+    disk_wait_add(&disk.probed_reads, 300 * NS_PER_MS);
+    ck_assert_uint_eq(watch_again(), 300);
+    disk_wait_add(&disk.reads, NS_PER_US);
+    ck_assert_uint_eq(watch_again(), 0);
+}
+
+TEST(only_a_prompt_probe_shows_that_slow_reads_have_recovered)
+{
+    run(watch_cached_reads_after_slow_ones, 0);
+}
+
+static void watch_a_stalled_write(void)
+{
+    store.commit_waits = true;
+    one_commit();
+    while (!store.is_committing) {
+    }
+    uv_mutex_lock(&disk.mutex);
+    disk.write_ns -= HOUR_MS * NS_PER_MS;
+    uv_mutex_unlock(&disk.mutex);
+    ck_assert_uint_ge(disk_writing_ms(&disk), HOUR_MS);
+    ck_assert_uint_lt(watch_again(), HOUR_MS);
+    store.commit_waits = false;
+}
+
+TEST(a_write_stall_is_no_time_of_the_disk)
+{
+    run(watch_a_stalled_write, 1);
+}
+
+static void watch_a_hung_write(void)
+{
+    static char sink[LOG_WRITE_SIZE];
+    int ends[2];
+
+    ck_assert_int_eq(pipe(ends), 0);
+    store.log_fd = ends[1];
+    one_commit();
+    while (watch_again() < 100) {
+        uv_sleep(1);
+    }
+    for (ssize_t left = LOG_WRITE_SIZE; left > 0;) {
+        left -= read(ends[0], sink, sizeof(sink));
+    }
+    (void)close(ends[0]);
+}
+
+TEST(a_write_that_hangs_in_the_kernel_is_noticed)
+{
+    run(watch_a_hung_write, 1);
+    (void)close(store.log_fd);
+    ck_assert_int_eq(events[0].type, EVENT_DURABLE);
 }
 
 static void read_repeatedly(const char *key, unsigned count)
@@ -681,5 +756,7 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced,
           reads_do_not_outrun_the_sync_of_large_records,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
           only_slow_reads_are_followed_by_a_probe,
+          only_a_prompt_probe_shows_that_slow_reads_have_recovered,
+          a_write_stall_is_no_time_of_the_disk, a_write_that_hangs_in_the_kernel_is_noticed,
           a_scan_waits_for_the_commit_of_a_delete_but_for_no_sync,
           a_scan_sees_the_batch_that_precedes_it, the_first_failed_commit_or_sync_ends_the_process)
