@@ -76,10 +76,14 @@ file(GLOB files CONFIGURE_DEPENDS storage/rocks*.c)
 folder_library(rf_storage_rocks FILES ${files}
   LINK rf_storage rocksdb_static Threads::Threads ${CMAKE_DL_LIBS})
 
-# node/io/disk_wait.c times these calls of RocksDB.
-foreach(call pread readahead write)
-  target_link_options(rf_node_io INTERFACE LINKER:--wrap=${call} LINKER:--undefined=__wrap_${call})
-endforeach()
+# Make the static libraries call __wrap_NAME of `library` in place of each function NAME.
+function(wrap_calls library)
+  foreach(name ${ARGN})
+    target_link_options(${library} INTERFACE LINKER:--wrap=${name} LINKER:--undefined=__wrap_${name})
+  endforeach()
+endfunction()
+wrap_calls(rf_node_io pread readahead write) # node/io/disk_wait.c
+wrap_calls(rf_storage_rocks pthread_cond_timedwait) # storage/rocks_clock.c
 
 # Embed the files of the web console in the program.
 find_file(CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_DEFAULT_PATH REQUIRED)

@@ -25,11 +25,11 @@ static bool wait_for_stop(struct compactor *compactor, uint64_t duration_ns)
 {
     struct timespec until;
 
-    clock_gettime(CLOCK_REALTIME, &until);
+    clock_gettime(CLOCK_MONOTONIC, &until);
     duration_ns += (uint64_t)until.tv_nsec;
     until.tv_sec += (time_t)(duration_ns / NS_PER_SECOND);
     until.tv_nsec = (long)(duration_ns % NS_PER_SECOND);
-    while (sem_timedwait(&compactor->stop, &until) != 0) {
+    while (sem_clockwait(&compactor->stop, CLOCK_MONOTONIC, &until) != 0) {
         if (errno != EINTR) {
             return false;
         }
