@@ -143,6 +143,8 @@ static void print_progress(const struct request *request, struct progress *progr
         bool has_alerts = print_alerts(status, "handoff_blocked handoff_stuck");
         if (request->subcommand->left == MEMBERS && json_get(status, "upgrade").size > 0) {
             puts(json_get_text(status, "upgrade", text, sizeof(text)));
+        } else if (json_get_text(status, "handoff_waits", text, sizeof(text))[0] != '\0') {
+            puts(text);
         } else if (!has_alerts) {
             printf("`ringfort status` may show why\n");
         }

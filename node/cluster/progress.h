@@ -9,6 +9,7 @@
 
 #include "node/cluster/capacity.h"
 #include "node/cluster/removed.h"
+#include "redis/host/cluster_view.h"
 #include "redis/host/member_counts.h"
 #include "ring/membership/change.h"
 
@@ -72,6 +73,8 @@ void progress_on_tick(struct progress_tracker *progress);
 void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_t eta_s);
 /* Return the estimated seconds until handoff ends: 0 if none is running, or ETA_UNKNOWN. */
 uint32_t progress_eta_s(const struct progress_tracker *progress);
+/* Set the field `move` of all `members`. */
+void progress_describe_moves(const struct progress_tracker *progress, struct view_member *members);
 /* The moving partitions in one stage, and those of them whose reports allow the next stage. */
 struct stage_count {
     uint32_t moving, reported;

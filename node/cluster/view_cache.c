@@ -412,6 +412,9 @@ static void rebuild(struct view_cache *cache)
     view->can_agree = force_recover_has_majority(cache->force_recover);
     view->cannot_change_users = !user_replication_has_majority(cache->user_replication);
     view->copies_eta_s = progress_eta_s(cache->progress);
+    if (view->copies_eta_s == ETA_UNKNOWN) {
+        progress_describe_moves(cache->progress, cache->entries);
+    }
     view->place = &cache->topology->place;
     view->agreed = latest;
     view->configuration = cache->topology->effective;

@@ -53,6 +53,14 @@ enum udp_state {
     UDP_WORKS,        /* It is not live, but answers datagrams. */
 };
 
+/* What a member has yet to do for the running membership change. */
+struct move_state {
+    struct change_waits waits;
+    uint32_t cleanups_count; /* The former copies that it is deleting. */
+    bool is_receiving;       /* It has incoming transfers, ... */
+    bool is_advancing;       /* ... and can estimate their end. */
+};
+
 /* One member of the cluster. Strings are NUL-terminated. */
 struct view_member {
     char name[64], rack[64];
@@ -86,13 +94,14 @@ struct view_member {
     char version[32];    /* Of its program at its last handshake; "" if unknown. */
     uint64_t disk_used_bytes, disk_free_bytes; /* UINT64_MAX if unknown. */
     enum disk_space disk_space;                /* The level of free space on the member's disk. */
-    uint32_t incoming;   /* As clients_io.incoming, but 0 if its disk has ample space. */
-    uint64_t missing;    /* Estimated bytes of those partitions that do not fit on its disk. */
-    bool at_capacity;    /* Not even one more partition fits on the member's disk. */
-    uint64_t boot;       /* The member's number of starts, as last reported. */
-    uint64_t since_ms;   /* Time since `live` last changed. */
-    bool waits_for_pong; /* Nothing was received since the last PING. */
-    bool has_pong;       /* Something was received at least once, so pong_ms_ago is valid. */
+    uint32_t incoming;      /* As clients_io.incoming, but 0 if its disk has ample space. */
+    uint64_t missing;       /* Estimated bytes of those partitions that do not fit on its disk. */
+    bool at_capacity;       /* Not even one more partition fits on the member's disk. */
+    struct move_state move; /* Valid while copies_eta_s is ETA_UNKNOWN. */
+    uint64_t boot;          /* The member's number of starts, as last reported. */
+    uint64_t since_ms;      /* Time since `live` last changed. */
+    bool waits_for_pong;    /* Nothing was received since the last PING. */
+    bool has_pong;          /* Something was received at least once, so pong_ms_ago is valid. */
     uint64_t ping_ms_ago, pong_ms_ago;
     uint64_t bytes_sent,
         report_bytes_sent; /* To the member: in all, and in anti-entropy reports. */

@@ -7,6 +7,7 @@
 #include "redis/info/alerts.h"
 #include "redis/info/figures.h"
 #include "redis/info/format.h"
+#include "redis/info/move_waits.h"
 #include "redis/info/reachability.h"
 #include "ring/host.h"
 
@@ -363,6 +364,10 @@ static void put_health(struct clients *clients, const struct figures *figures, s
         buf_printf(out, "handoff:%u partitions are moving to new replicas; %u copies left",
                    view->moving, view->copies_left);
         put_eta(copies_eta_s(view, alerts), out);
+    }
+    const char *waits = move_waits_describe(clients);
+    if (waits[0] != '\0') {
+        buf_printf(out, "waiting:%s\n", waits);
     }
     if (status_highest_feature_level(view) > view->agreed->feature_level) {
         buf_printf(out, "upgrade:");
@@ -810,6 +815,7 @@ static void put_json_health(struct clients *clients, const struct cluster_view *
     const char *no_restart = figures_why_no_restart(clients);
 
     json_put_optional(out, "copies_eta_s", copies_eta_s(view, alerts), ETA_UNKNOWN);
+    json_put_text(out, "handoff_waits", move_waits_describe(clients));
     json_put_u64(out, "partitions_behind", view->partitions_behind);
     json_put_bool(out, "ready", not_ready == NULL);
     json_put_text(out, "not_ready", not_ready == NULL ? "" : not_ready);

@@ -831,6 +831,27 @@ void change_find_awaited(const struct configuration *configuration, bool *awaite
     }
 }
 
+void change_count_waits(const struct configuration *configuration,
+                        const struct change_report *reports, struct change_waits *waits)
+{
+    memset(waits, 0, configuration->members_count * sizeof(*waits));
+    for (uint32_t p = 0; p < configuration->partitions_count; p++) {
+        const struct configured_partition *partition = &configuration->partitions[p];
+        bool is_joint = partition->old.count > 0, is_draining = false;
+        for (unsigned i = 0; !is_joint && i < partition->leaving_count; i++) {
+            bool is_awaited = (reports[p].drained >> i & 1) == 0;
+            waits[partition->leaving[i]].handoffs += is_awaited;
+            is_draining |= is_awaited;
+        }
+        for (unsigned i = 0; i < partition->new.count; i++) {
+            uint16_t member = partition->new.members[i];
+            waits[member].merges += is_draining;
+            waits[member].copies += is_joint && must_catch_up(configuration, partition, member) &&
+                                    (reports[p].joined >> i & 1) == 0;
+        }
+    }
+}
+
 uint32_t change_replication_copies_left(const struct configuration *configuration)
 {
     uint32_t left = 0;

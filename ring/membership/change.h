@@ -90,6 +90,15 @@ void change_find_awaited(const struct configuration *configuration, bool *awaite
 bool change_is_caught_up(const struct configuration *configuration,
                          const struct configured_partition *partition,
                          const struct change_report *report);
+/* The moving partitions that wait for one member. */
+struct change_waits {
+    uint32_t copies;   /* It has yet to catch up on so many as a new replica, ... */
+    uint32_t merges;   /* ... to merge so many from former replicas, at most, ... */
+    uint32_t handoffs; /* ... and to hand off so many as a former replica. */
+};
+/* Set `waits`, which has an entry for each member. `reports` has one for each partition. */
+void change_count_waits(const struct configuration *configuration,
+                        const struct change_report *reports, struct change_waits *waits);
 /* Return the number of partitions that are moving. */
 uint32_t change_moving(const struct configuration *configuration);
 /* Return the vnodes that must still be copied to reach `target`, which is from change_target. When

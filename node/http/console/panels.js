@@ -224,7 +224,8 @@ function drawTransfers(status, activity) {
     bar(1 - left / total));
   const receiving = status.members.filter((member) => member.partitions_incoming > 0);
   const behind = activity.nodes.filter((node) => node.partitions_behind > 0 && !receiving.some(({ name }) => name === node.name));
-  const eta = status.paused ? "paused" : remaining(status.copies_eta_s === null ? null : status.copies_eta_s * 1000);
+  const waits = status.handoff_waits ? `: ${status.handoff_waits}` : "";
+  const eta = status.paused ? "paused" : remaining(status.copies_eta_s === null ? null : status.copies_eta_s * 1000) + waits;
   const pause = byId("pause");
 
   fill(byId("transfers"), [

@@ -162,6 +162,53 @@ TEST(a_leave_just_after_a_join_keeps_all_replicas_available)
     cluster_release(&cluster);
 }
 
+static bool status_has(struct cluster *cluster, unsigned index, const char *text)
+{
+    struct bytes status = cluster_call(cluster, index, 0, "RF.STATUS").text;
+
+    return memmem(status.data, status.size, text, strlen(text)) != NULL;
+}
+
+TEST(the_status_names_the_member_whose_cleanup_holds_up_a_move)
+{
+    struct cluster cluster;
+
+    start(&cluster, 4, 4);
+    fill(&cluster, "key", 300, 100);
+    cluster.hosts[1].drop_ns = 3600 * NS_PER_SECOND;
+    join_last(&cluster);
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+    ck_assert_uint_eq(count_cleanups(&cluster), 1);
+    ck_assert(!status_has(&cluster, 0, "waiting:"));
+    ck_assert_int_ne(cluster_call(&cluster, 0, 0, "RF.LEAVE n4").type, RESP_ERROR);
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+    for (unsigned i = 0; i < 4; i++) {
+        ck_assert(status_has(&cluster, i,
+                             "waiting:n2 is deleting its former copies of 1 partitions, which "
+                             "cannot return to it before that ends\n"));
+    }
+    cluster_release(&cluster);
+}
+
+TEST(the_status_names_a_member_whose_copies_stop_but_none_that_is_merely_slow)
+{
+    struct cluster cluster;
+
+    start(&cluster, 4, 4);
+    fill(&cluster, "key", 4000, 1000);
+    set_rate(&cluster, "64kb");
+    join_last(&cluster);
+    cluster_run(&cluster, 10 * NS_PER_SECOND);
+    ck_assert(status_has(&cluster, 0, "s remaining"));
+    ck_assert(!status_has(&cluster, 0, "waiting:"));
+    for (unsigned i = 0; i < 3; i++) {
+        cluster.hosts[i].scan_ns = 3600 * NS_PER_SECOND;
+    }
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
+    ck_assert(status_has(&cluster, 0, "waiting:n4 is not advancing in copying"));
+    cluster_release(&cluster);
+}
+
 TEST(a_slow_join_takes_one_configuration_per_second)
 {
     enum { RUN_S = 5 };
@@ -364,5 +411,7 @@ UNIT_MAIN(a_light_load_does_not_double_the_time_of_a_join,
           the_estimate_includes_large_partitions_that_have_not_begun,
           the_estimate_follows_a_changing_rate,
           a_leave_just_after_a_join_keeps_all_replicas_available,
+          the_status_names_the_member_whose_cleanup_holds_up_a_move,
+          the_status_names_a_member_whose_copies_stop_but_none_that_is_merely_slow,
           a_slow_join_takes_one_configuration_per_second,
           a_join_yields_to_the_clients_of_another_node_and_still_ends)
