@@ -1,13 +1,17 @@
 #include "redis/script/catalog.h"
 
+#include "base/hash.h"
 #include "quorum/record/key.h"
+#include "redis/script/cache.h"
 #include "redis/script/vm.h"
 #include "redis/types/effects.h"
 
+#include <ctype.h>
 #include <lua.h>
 
 #define RECORD_CATALOG "catalog"
 #define RECORD_LIBRARY "library"
+#define COPY_INDEX "index of the catalog" /* Its name in the cache. No record has that name. */
 
 static struct library *append(struct arena *arena, struct catalog *catalog)
 {
@@ -22,7 +26,8 @@ static struct library *append(struct arena *arena, struct catalog *catalog)
     return &catalog->libraries[catalog->count++];
 }
 
-static bool read_library(struct reader *in, struct arena *arena, struct library *library)
+/* Read a library up to its first function. */
+static bool read_head(struct reader *in, struct library *library)
 {
     *library = (struct library){.name = effects_read_string(in)};
     struct bytes sha = reader_bytes(in, SCRIPT_SHA_SIZE);
@@ -33,12 +38,26 @@ static bool read_library(struct reader *in, struct arena *arena, struct library 
     }
     memcpy(library->sha, sha.data, sha.size);
     library->functions_count = (uint32_t)count;
-    library->functions = ARENA_ARRAY(arena, struct library_function, count);
-    for (uint64_t i = 0; i < count; i++) {
-        struct library_function *function = &library->functions[i];
-        function->name = effects_read_string(in);
-        function->flags = reader_u8(in);
-        function->description = reader_u8(in) != 0 ? effects_read_string(in) : (struct bytes){0};
+    return true;
+}
+
+static struct library_function read_function(struct reader *in)
+{
+    struct library_function function = {.name = effects_read_string(in)};
+
+    function.flags = reader_u8(in);
+    function.description = reader_u8(in) != 0 ? effects_read_string(in) : (struct bytes){0};
+    return function;
+}
+
+static bool read_library(struct reader *in, struct arena *arena, struct library *library)
+{
+    if (!read_head(in, library)) {
+        return false;
+    }
+    library->functions = ARENA_ARRAY(arena, struct library_function, library->functions_count);
+    for (uint32_t i = 0; i < library->functions_count; i++) {
+        library->functions[i] = read_function(in);
     }
     return !in->failed;
 }
@@ -66,18 +85,120 @@ struct catalog catalog_read(lua_State *lua)
                                                                : (struct catalog){0};
 }
 
-struct catalog catalog_lookup(lua_State *lua)
-{
-    struct bytes record;
-
-    return script_record_lookup(lua, RECORD_CATALOG, "", &record) ? decode(lua, record)
-                                                                  : (struct catalog){0};
-}
-
 bool catalog_is_cached(struct scripts *scripts)
 {
     return scripts_has_copy(scripts, RECORD_CATALOG, "");
 }
+
+/* ---- The index of the node's copy ---- */
+
+/* The index is a hash table of the functions by name, with linear probing. A slot has two offsets
+ * into the record, and is empty if that of its function is 0. */
+struct slot {
+    uint32_t library_at, function_at;
+};
+
+static struct reader reader_at(struct bytes record, uint32_t offset)
+{
+    struct reader in = reader_of(record);
+
+    (void)reader_bytes(&in, offset);
+    return in;
+}
+
+/* Return the first slot to try for a name, ignoring case. */
+static size_t home_of(lua_State *lua, struct bytes name, size_t slots_count)
+{
+    uint8_t lower[LIBRARY_TEXT_MAX];
+    const size_t size = MIN(name.size, sizeof(lower));
+
+    for (size_t i = 0; i < size; i++) {
+        lower[i] = (uint8_t)tolower(name.data[i]);
+    }
+    return hash_seeded((struct bytes){lower, size}, script_cache_of(lua)->seed) % slots_count;
+}
+
+/* `catalog` is the decoded `record`. */
+static struct bytes build_index(lua_State *lua, struct bytes record, const struct catalog *catalog)
+{
+    struct reader in = reader_of(record);
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        count += catalog->libraries[i].functions_count;
+    }
+    count += count / 2 + 1;
+    struct slot *slots = ARENA_ARRAY(&script_run_of(lua)->arena, struct slot, count);
+    memset(slots, 0, count * sizeof(*slots));
+    for (struct library library; reader_left(&in) > 0;) {
+        struct slot slot = {.library_at = (uint32_t)(record.size - reader_left(&in))};
+        (void)read_head(&in, &library);
+        for (uint32_t i = 0; i < library.functions_count; i++) {
+            slot.function_at = (uint32_t)(record.size - reader_left(&in));
+            size_t at = home_of(lua, read_function(&in).name, count);
+            while (slots[at].function_at != 0) {
+                at = (at + 1) % count;
+            }
+            slots[at] = slot;
+        }
+        vm_charge(lua, 16 + 16 * library.functions_count);
+    }
+    return (struct bytes){(const uint8_t *)slots, count * sizeof(*slots)};
+}
+
+/* Return a catalog of only the function `name`, or an empty one. The result is a copy, because the
+ * cache can change whenever the task is suspended. */
+static struct catalog search_index(lua_State *lua, struct bytes record, struct bytes index,
+                                   struct bytes name)
+{
+    struct arena *arena = &script_run_of(lua)->arena;
+    const size_t count = index.size / sizeof(struct slot);
+    struct catalog catalog = {0};
+    struct slot slot;
+
+    for (size_t at = home_of(lua, name, count);; at = (at + 1) % count) {
+        memcpy(&slot, index.data + at * sizeof(slot), sizeof(slot));
+        if (slot.function_at == 0) {
+            return catalog;
+        }
+        struct reader in = reader_at(record, slot.function_at);
+        const struct library_function function = read_function(&in);
+        if (library_function_is_named(&function, name)) {
+            struct library *library = append(arena, &catalog);
+            in = reader_at(record, slot.library_at);
+            (void)read_head(&in, library);
+            library->name = arena_copy_bytes(arena, library->name);
+            library->functions_count = 1;
+            library->functions = ARENA_ARRAY(arena, struct library_function, 1);
+            *library->functions = (struct library_function){
+                .name = arena_copy_bytes(arena, function.name), .flags = function.flags};
+            return catalog;
+        }
+    }
+}
+
+struct catalog catalog_lookup(lua_State *lua, struct bytes name)
+{
+    const struct script_copy *copy = script_record_leased(lua, RECORD_CATALOG, "");
+    const struct script_copy *index = script_cache_get(script_cache_of(lua), bytes_of(COPY_INDEX));
+    struct bytes record;
+
+    if (copy == NULL) {
+        return script_record_lookup(lua, RECORD_CATALOG, "", &record) ? decode(lua, record)
+                                                                      : (struct catalog){0};
+    }
+    if (index != NULL && rank_compare(index->rank, copy->rank) == 0) {
+        return search_index(lua, copy->value, index->value, name);
+    }
+    struct script_copy built = {.rank = copy->rank};
+    record = arena_copy_bytes(&script_run_of(lua)->arena, copy->value);
+    const struct catalog catalog = decode(lua, record);
+    built.value = build_index(lua, record, &catalog);
+    (void)script_cache_put(script_cache_of(lua), bytes_of(COPY_INDEX), &built);
+    return catalog;
+}
+
+/* ---- Changes ---- */
 
 static void write_library(struct buf *out, const struct library *library)
 {
@@ -204,11 +325,37 @@ static bool has_room(lua_State *lua, const struct catalog *catalog, const struct
     return size <= CATALOG_SIZE_MAX;
 }
 
+/* Return the first function of `library` whose name the catalog has, or NULL. A filter of the
+ * library's names spares nearly all comparisons. */
+static const struct library_function *find_taken(lua_State *lua, const struct catalog *catalog,
+                                                 const struct library *library)
+{
+    const size_t count = 1 + (size_t)64 * library->functions_count;
+    bool *filter = arena_alloc_zero(&script_run_of(lua)->arena, count);
+    const struct library_function *first = NULL;
+
+    for (uint32_t i = 0; i < library->functions_count; i++) {
+        filter[home_of(lua, library->functions[i].name, count)] = true;
+    }
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct library *other = &catalog->libraries[i];
+        for (uint32_t j = 0; j < other->functions_count; j++) {
+            const struct bytes name = other->functions[j].name;
+            const struct library_function *found =
+                filter[home_of(lua, name, count)] ? library_find(lua, library, name) : NULL;
+            if (found != NULL && (first == NULL || found < first)) {
+                first = found;
+            }
+        }
+        vm_charge(lua, 1 + 4 * other->functions_count);
+    }
+    return first;
+}
+
 const struct library *catalog_add(lua_State *lua, struct catalog *catalog, struct bytes code,
                                   bool replace)
 {
     struct script_run *run = script_run_of(lua);
-    const struct library *other;
     struct library library;
 
     if (!library_parse(lua, code, &library)) {
@@ -233,12 +380,10 @@ const struct library *catalog_add(lua_State *lua, struct catalog *catalog, struc
                                  "MB; delete a library first");
         return NULL;
     }
-    for (uint32_t i = 0; i < library.functions_count; i++) {
-        struct bytes name = library.functions[i].name;
-        if (catalog_find(lua, catalog, name, &other) != NULL) {
-            reply_error_with_argument(&run->reply, "ERR Function ", name, " already exists");
-            return NULL;
-        }
+    const struct library_function *taken = find_taken(lua, catalog, &library);
+    if (taken != NULL) {
+        reply_error_with_argument(&run->reply, "ERR Function ", taken->name, " already exists");
+        return NULL;
     }
     struct library *entry = append(&run->arena, catalog);
     *entry = library;

@@ -25,8 +25,10 @@ bool catalog_is_code_record(uint8_t database, struct bytes name);
 bool catalog_is_cached(struct scripts *scripts);
 /* Read the catalog as part of the transaction. A damaged record ends the task. */
 struct catalog catalog_read(struct lua_State *lua);
-/* Read the catalog like catalog_read, but with script_record_lookup. It may lack new libraries. */
-struct catalog catalog_lookup(struct lua_State *lua);
+/* Return a part of the catalog that has the function `name`, if script_record_lookup finds it. That
+ * may lack new libraries. While this node's copy has a lease, the cost does not depend on its size.
+ */
+struct catalog catalog_lookup(struct lua_State *lua, struct bytes name);
 /* Find the code of a library with script_record_lookup. Return false if it is missing. */
 bool catalog_lookup_code(struct lua_State *lua, const struct library *library, struct bytes *code);
 /* Replace the stored catalog, store the code of new libraries, and delete that of removed ones. */

@@ -32,7 +32,7 @@ static bool push_compiled(lua_State *lua, const struct library *library,
  */
 static struct callee find_callee(lua_State *lua, struct bytes name)
 {
-    struct catalog catalog = catalog_lookup(lua);
+    struct catalog catalog = catalog_lookup(lua, name);
     struct callee callee = {0};
     char key[2 * SCRIPT_SHA_SIZE];
 

@@ -23,14 +23,18 @@ static bool is_valid_name(struct bytes name)
     return name.size > 0 && bytes_is_alphanumeric(name, "_");
 }
 
+bool library_function_is_named(const struct library_function *function, struct bytes name)
+{
+    return function->name.size == name.size &&
+           strncasecmp((const char *)function->name.data, (const char *)name.data, name.size) == 0;
+}
+
 const struct library_function *library_find(lua_State *lua, const struct library *library,
                                             struct bytes name)
 {
     vm_charge(lua, 1 + library->functions_count);
     for (uint32_t i = 0; i < library->functions_count; i++) {
-        struct bytes other = library->functions[i].name;
-        if (other.size == name.size &&
-            strncasecmp((const char *)other.data, (const char *)name.data, name.size) == 0) {
+        if (library_function_is_named(&library->functions[i], name)) {
             return &library->functions[i];
         }
     }

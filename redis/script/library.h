@@ -32,6 +32,8 @@ bool library_parse(struct lua_State *lua, struct bytes code, struct library *lib
 /* Run the top-level code of a parsed library, and set its functions. Push a table from each
  * function's name to its callback. Otherwise reply with an error and return false. */
 bool library_load(struct lua_State *lua, struct library *library);
+/* Return true if `name` is that of the function, ignoring case. */
+bool library_function_is_named(const struct library_function *function, struct bytes name);
 /* Return the function `name`, ignoring case, or NULL. */
 const struct library_function *library_find(struct lua_State *lua, const struct library *library,
                                             struct bytes name);

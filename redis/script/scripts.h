@@ -23,6 +23,8 @@ enum script_log_level { SCRIPT_DEBUG, SCRIPT_VERBOSE, SCRIPT_NOTICE, SCRIPT_WARN
 
 struct library;
 struct lua_State;
+struct script_cache;
+struct script_copy;
 struct scripts;
 
 struct scripts_io {
@@ -105,6 +107,12 @@ void script_record_request(struct lua_State *lua, const char *kind, const char *
  * replica. `value` may be NULL; otherwise it is valid until the command ends. */
 bool script_record_lookup(struct lua_State *lua, const char *kind, const char *name,
                           struct bytes *value);
+/* Return this node's copy of a record if script_record_lookup would use it without a read, or NULL.
+ * The copy is valid until the task is suspended, which this function does not do. */
+const struct script_copy *script_record_leased(struct lua_State *lua, const char *kind,
+                                               const char *name);
+/* Return this node's copies. */
+struct script_cache *script_cache_of(struct lua_State *lua);
 /* Begin to load a record for script_record_lookup or script_record_is_writable. */
 void script_record_request_lookup(struct lua_State *lua, const char *kind, const char *name);
 /* Return false if a transaction on the record would fail, for lack of a quorum or of space. */

@@ -803,6 +803,42 @@ TEST(a_call_uses_no_record_of_its_code)
     fixture_free(f);
 }
 
+/* Work ends a time slice, so a call that decodes 20,000 functions yields. */
+TEST(a_call_does_not_pay_for_other_libraries)
+{
+    struct fixture *f = fixture_new(false);
+    unsigned yields_count = 0;
+
+    f->host.options.script_max_time_ms = 10000;
+    for (int i = 0; i < 20; i++) {
+        RUN(f, "FUNCTION", "LOAD",
+            arena_printf(&f->host.arena,
+                         "#!lua name=l%d\nfor i = 1, 1000 do redis.register_function('f%d_' .. i, "
+                         "function() return %d + i end) end",
+                         i, i, i * 1000));
+    }
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", LIBRARY("a", "F7_500", "1")),
+                     "-ERR Function F7_500 already exists");
+    struct txn_view *stored = f->host.context.view;
+    f->host.context.view = NULL;
+    script_host_new_view(&f->host, on_load);
+    f->stored = stored;
+    for (int i = 0; i < 2; i++) { /* These fetch the copy, and build its index. */
+        ck_assert_str_eq(RUN(f, "FCALL", "f19_1", "0"), ":19001");
+        ck_assert_uint_gt(f->yields_count, 0);
+    }
+    for (int i = 1; i <= 1000; i++) {
+        ck_assert_str_eq(RUN(f, "FCALL", arena_printf(&f->host.arena, "F19_%d", i), "0"),
+                         arena_printf(&f->host.arena, ":%d", 19000 + i));
+        ck_assert_uint_le(f->yields_count, 1);
+        yields_count += f->yields_count;
+    }
+    ck_assert_uint_lt(yields_count, 100);
+    ck_assert_str_eq(RUN(f, "FCALL", "f19_1001", "0"), "-ERR Function not found");
+    txn_view_free(stored);
+    fixture_free(f);
+}
+
 TEST(a_cluster_client_can_repeat_a_change_of_the_libraries)
 {
     struct fixture *f = fixture_new(false);
@@ -937,7 +973,7 @@ UNIT_MAIN(the_list_of_functions_has_a_size_limit,
           similar_strings_take_about_as_long_as_different_ones, similar_strings_are_created_once,
           json_is_read_and_written_as_in_redis,
           stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
-          a_call_uses_no_record_of_its_code,
+          a_call_uses_no_record_of_its_code, a_call_does_not_pay_for_other_libraries,
           functions_are_loaded_replaced_dumped_and_restored_as_a_whole,
           a_script_resumes_after_selecting_a_database_without_transactions,
           scripts_have_the_additions_of_redis_7_2_and_valkey)
