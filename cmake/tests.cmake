@@ -239,6 +239,7 @@ python_test(select_tests tools/select_tests_test.py ${CMAKE_BINARY_DIR})
 
 python_test(support_cases tests/support/cases_test.py)
 python_test(packages tools/packages_test.py)
+python_test(services tools/services_test.py)
 python_test(qualify tools/qualify/qualify_test.py)
 python_test(coverage_rules tools/coverage_test.py)
 
