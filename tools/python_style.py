@@ -1,12 +1,11 @@
 """Check the Python files with black and flake8. The exit status is 1 if either has a complaint.
 
-Each yearly version of black lays out some lines differently. The tree has the layout of Debian 12's, so any other version
-is not run. flake8 runs in either case.
+Each yearly version of black lays out some lines differently. The tree has the layout of Debian 12's, so the check fails
+with any other version.
 """
 
 import argparse
 import pathlib
-import re
 import subprocess
 import sys
 
@@ -40,13 +39,8 @@ def passes(tool, *arguments):
 
 def has_layout(files, fix):
     """Return whether black would leave the files alone. With `fix`, format them instead."""
-    banner = subprocess.check_output([sys.executable, "-m", "black", "--version"], text=True)
-    version = re.search(r"(\d+)\.\d+", banner)[1]
-    if version != BLACK_VERSION:
-        print(f"The layout was skipped, because it needs black {BLACK_VERSION} and this is black {version}.")
-        return True
     mode = [] if fix else ["--check", "--diff"]
-    return passes("black", "--quiet", "--config", "pyproject.toml", *mode, *files)
+    return passes("black", "--quiet", "--required-version", BLACK_VERSION, "--config", "pyproject.toml", *mode, *files)
 
 
 def main():
@@ -62,7 +56,7 @@ def main():
         return 0
     is_formatted = has_layout(files, given.fix)
     if not is_formatted:
-        print("`./dev format` corrects the layout.", flush=True)
+        print(f"`./dev format` corrects the layout. It needs black {BLACK_VERSION}.", flush=True)
     is_clean = passes("flake8", *files)
     return 0 if is_formatted and is_clean else 1
 

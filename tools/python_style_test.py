@@ -21,8 +21,6 @@ class PythonStyleTest(unittest.TestCase):
 
     def test_a_bad_layout_fails(self):
         result = check_style("print('a')\n")
-        if "The layout was skipped" in result.stdout:
-            self.skipTest("this is another version of black")
         self.assertEqual(result.returncode, 1)
         self.assertIn('+print("a")', result.stdout)
 
