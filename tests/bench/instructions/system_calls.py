@@ -1,19 +1,22 @@
 """Counts the system calls of a request, over all threads of one real node.
 
-One client sends one request after another, so the trace splits into requests at their replies. The
-result is the 10th percentile, because the node's timers only add calls. Calls that only wait or wake
-are left out, because their number depends on the order in which the threads run.
+One client sends one request after another. A request's calls are those from its first read to its reply. A transaction
+cleans up after its reply, so the client pauses between requests. The result is the 10th percentile, because the node's
+timers and a late cleanup only add calls. Calls that only wait or wake are left out, because their number depends on the
+order in which the threads run.
 """
 
 import collections
 import os
 import re
+import time
 
 from chaos.support.checks import check, check_equal
 from chaos.support.cluster import Cluster
 from chaos.support.processes import run
 
 REQUESTS = 41
+PAUSE_S = 0.03
 SCRIPT = "return redis.call('SET', KEYS[1], ARGV[1])"
 OMITTED = re.compile(
     r"futex|epoll_p?wait|sched_yield|restart_syscall"
@@ -38,20 +41,21 @@ def workloads(value):
 def start_traced(binary, node, path):
     """Start the node under strace, which may need root to attach later. LeakSanitizer fails in a traced process."""
     node.launch(
-        ["strace", "-D", "-f", "-e", "signal=none", "-o", path, binary, "server", "-c", node.configuration],
+        ["strace", "-D", "-f", "-y", "-e", "signal=none", "-o", path, binary, "server", "-c", node.configuration],
         env={**os.environ, "LSAN_OPTIONS": "detect_leaks=0"},
     )
     node.wait_serving()
 
 
 def split_into_requests(lines):
-    """Return a Counter of the calls after each reply, up to and including the next one."""
+    """Return a Counter of the calls of each request, from its first read to its reply."""
     requests, calls = [], collections.Counter()
     for line in lines:
-        found = re.match(r"\d+ +(\w+)\(", line)
-        if found and not OMITTED.fullmatch(found[1]):
+        found = re.match(r"\d+ +(\w+)\((\d+<anon_inode:\[eventfd\]>)?", line)
+        has_begun = calls or re.match(r"\d+ +read\(\d+<socket:", line)
+        if has_begun and found and not OMITTED.fullmatch(found[1]) and not found[2]:  # An eventfd only wakes a thread.
             calls[found[1]] += 1
-            if re.search(r'^\d+ +writev?\(\d+, (\[\{iov_base=)?"(\+OK|:1|\$-?\d+)\\r\\n', line):
+            if re.search(r'^\d+ +writev?\(\d+<[^>]*>, (\[\{iov_base=)?"(\+OK|:1|\$-?\d+)\\r\\n', line):
                 requests.append(calls)
                 calls = collections.Counter()
     return requests[1:]
@@ -72,6 +76,7 @@ def count(binary, value_size):
                 trace.seek(0, os.SEEK_END)
                 for i in range(REQUESTS):
                     check_equal(client.call(*request(i)), reply, name)
+                    time.sleep(PAUSE_S)
                 requests = split_into_requests(trace)
                 check(len(requests) >= REQUESTS - 2, f"the trace of {name} has only {len(requests)} replies")
                 counts[name] = sorted(calls.total() for calls in requests)[len(requests) // 10]
