@@ -99,9 +99,10 @@ static struct quorum_scanned read_record(struct reader *in)
     return record;
 }
 
-static bool is_in_order(const struct fill_piece *piece, struct bytes before, struct bytes key)
+/* Return true for a well-formed key of the piece's slots that follows `before`. */
+static bool is_next_key(const struct fill_piece *piece, struct bytes before, struct bytes key)
 {
-    return key_has_slot(key) && key_slot(key) >= piece->first_slot &&
+    return key_decode(key, &(struct key_parts){0}) == OK && key_slot(key) >= piece->first_slot &&
            key_slot(key) < piece->end_slot && bytes_compare(key, before) > 0;
 }
 
@@ -157,7 +158,7 @@ struct fill_report *fill_piece_check(const struct fill_piece *piece, struct aren
     report->number = piece->number;
     while (!in.failed && reader_left(&in) > 0) {
         struct bytes key = read_record(&in).key;
-        in.failed |= !is_in_order(piece, before, key);
+        in.failed |= !is_next_key(piece, before, key);
         if (!in.failed) {
             if (report->records_count++ == 0) {
                 report->first_slot = key_slot(key);

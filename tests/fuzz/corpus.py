@@ -1027,10 +1027,7 @@ ANSWERS = 1
 
 
 def said_body(kind, body, flags=0):
-    what = (
-        kind if kind < 31 else 0x70 + kind - 31 if kind < 47 else 0xC0 + kind - 47 if kind < 128 else 0xD0 + kind - 128
-    )
-    return bytes([what, flags]) + len(body).to_bytes(2, "big") + body
+    return bytes([0x70, kind, flags]) + len(body).to_bytes(2, "big") + body
 
 
 def said(message_name, flags=0, key=KEY, **values):

@@ -7,9 +7,7 @@
  *     20..3f  the node's client sends a command
  *     40..5f  time advances by 1 to 32 steps of 20 ms
  *     60..6f  the connection closes and n1 reconnects
- *     70..7f  a frame as above, of type 1f..2e
- *     c0..cf  a frame as above, of type 2f..3e
- *     d0..df  a frame as above, of type 80..8f
+ *     70..7f  a byte that selects a type from the tables of messages, and a frame as above
  *     others  raw bytes, preceded by a two-byte size
  *
  * If the first byte is 2, n1 replaces a field of its HELLO: the field's number, then any bytes.
@@ -301,19 +299,17 @@ static void put_asked(uint8_t *data, size_t size, uint64_t asked)
     }
 }
 
-/* Map a script byte to a frame type. */
-static uint8_t type_of(uint8_t what)
+/* Return the type with this number. Any other number selects a type too. */
+static uint8_t type_of(uint8_t number)
 {
-    if (what >= 0xd0) {
-        return (uint8_t)(what - 0xd0 + 0x80);
-    }
-    if (what >= 0xc0) {
-        return (uint8_t)(what - 0xc0 + 0x2f);
-    }
-    if (what >= 0x70) {
-        return (uint8_t)(what - 0x70 + 0x1f);
-    }
-    return what;
+    static const uint8_t TYPES[] = {
+#define MESSAGE_OF(type, ...) type,
+#include "quorum/record/message_table.h"
+#define CONTROL_OF(type, ...) type,
+#include "node/peer/control_table.h"
+    };
+
+    return memchr(TYPES, number, sizeof(TYPES)) != NULL ? number : TYPES[number % sizeof(TYPES)];
 }
 
 static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
@@ -390,7 +386,7 @@ static void play(struct scene *scene, struct bytes script)
 
     while (reader_left(&in) > 0 && !in.failed && !scene->node.is_too_old) {
         uint8_t what = reader_u8(&in);
-        bool is_frame = what < 0x20 || what >> 4 == 0x7 || what >> 4 == 0xc || what >> 4 == 0xd;
+        bool is_frame = what < 0x20 || what >> 4 == 0x7;
         if (!is_frame) {
             say_pending(scene);
         }
@@ -404,7 +400,7 @@ static void play(struct scene *scene, struct bytes script)
             say_pending(scene);
         }
         if (is_frame) {
-            say_frame(scene, type_of(what), &in);
+            say_frame(scene, what < 0x20 ? what : type_of(reader_u8(&in)), &in);
         } else if (what < 0x40) {
             command(scene, what - 0x20U);
         } else if (what < 0x60) {

@@ -149,6 +149,27 @@ TEST(keys_out_of_order_or_outside_the_range_are_refused)
     arena_release(&arena);
 }
 
+/* The record's checksum covers the malformed key, as it would if a faulty peer had made both. */
+TEST(a_malformed_key_is_refused)
+{
+    make_records();
+    const struct bytes key = records[0].key;
+    uint8_t *other_hash = arena_copy(&arena, key.data, key.size);
+    struct object object;
+
+    other_hash[3] ^= 1;
+    ck_assert_int_eq(object_decode(records[0].value, key, &arena, &object), OK);
+    const struct bytes keys[] = {
+        key, {other_hash, key.size}, {key.data, key.size - 1}, {key.data, KEY_PREFIX_SIZE + 1}};
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        struct buf record = arena_buf(&arena, 256);
+        object_encode(&object, keys[i], &record);
+        records[0] = (struct quorum_scanned){keys[i], buf_bytes(&record)};
+        ck_assert_int_eq(is_refused(piece_of("0")), i > 0);
+    }
+    arena_release(&arena);
+}
+
 TEST(a_truncated_piece_or_one_with_a_flipped_bit_is_refused)
 {
     make_records();
@@ -172,5 +193,5 @@ TEST(a_truncated_piece_or_one_with_a_flipped_bit_is_refused)
 
 UNIT_MAIN(a_report_has_the_entries_and_the_counts_of_its_piece,
           the_first_remaining_page_of_a_partly_deleted_collection_is_noted,
-          keys_out_of_order_or_outside_the_range_are_refused,
+          keys_out_of_order_or_outside_the_range_are_refused, a_malformed_key_is_refused,
           a_truncated_piece_or_one_with_a_flipped_bit_is_refused)
