@@ -404,7 +404,21 @@ def run_under_load(given, script, cluster, seed, how, again):
 
 
 def run_on_existing(given, name, script, seed, cluster):
-    """Run one script against the cluster named by --nodes."""
+    """Run one script against the cluster named by --nodes, and delete its keys however it ends."""
+    run = None
+    try:
+        run = run_with_faults(given, name, script, seed, cluster)
+    finally:
+        try:
+            cluster.remove_keys()
+        except Failed as problem:
+            if run is not None and run.failure is None:
+                raise
+            print(printable(f"chaos: {problem}"), file=sys.stderr)  # It must not hide why the run has ended.
+    return run
+
+
+def run_with_faults(given, name, script, seed, cluster):
     with cluster:
         if "proxy" in script.needs:
             cluster.lead_through_proxy()
@@ -417,8 +431,6 @@ def run_on_existing(given, name, script, seed, cluster):
         print_report(given, run)
         if started := [f"{node.name} pid {node.pid}" for node in cluster.nodes if node.is_restarted]:
             print(f"restarted and left running: {', '.join(started)}", flush=True)
-    if run.failure is None:
-        cluster.remove_keys(run.audit.all_keys())
     return run
 
 

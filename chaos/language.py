@@ -15,6 +15,7 @@ from chaos.workload import WORKLOADS
 
 NODES_MAX = 9
 STEPS_MAX = 100_000
+WORDS_MAX = 64  # Of one step. Each repetition reads them again.
 NESTING_MAX = 10
 DATA_SIZE_MAX = 4 << 30
 REPLICAS = 3  # The default of the option n, and the most replicas that a region gets.
@@ -326,6 +327,7 @@ class Reader:
         self.plan = Plan(size)
         self.rng = rng
         self.mistakes = mistakes  # Line number -> message.
+        self.faulty = set()  # The numbers of the lines that a loop need not read again.
         self.line = None
         self.lines_read = 0
         self.has_begun = False  # The settings are over.
@@ -359,8 +361,10 @@ class Reader:
                 self.mistakes.setdefault(0, f"a script can have at most {STEPS_MAX} steps, with all repetitions")
                 return
             try:
-                self.read_line(line)
+                if line.number not in self.faulty:
+                    self.read_line(line)
             except Mistake as mistake:
+                self.faulty.add(line.number)
                 self.mistakes.setdefault(line.number, str(mistake))
 
     def read_line(self, line):
@@ -369,6 +373,8 @@ class Reader:
         if verb in SETTINGS and self.has_begun:
             raise Mistake(f"`{verb}` is a setting, and must come before the first step")
         self.has_begun = verb in STEPS
+        if verb in STEPS and len(line.words) > WORDS_MAX:
+            raise Mistake(f"a step can have at most {WORDS_MAX} words")
         if verb in STEPS and verb not in ("wait", "expect", "pick", "repeat", "for"):
             self.end_phase()
         text = " ".join([verb, *(names_of(self.picks[word]) if word in self.picks else word for word in words)])
@@ -854,8 +860,9 @@ class Reader:
             raise self.wrong_form()
         body = self.line.body
         for _ in range(count_of(words[0], STEPS_MAX)):
-            if self.lines_read <= STEPS_MAX and body:
-                self.read(body)
+            if self.lines_read > STEPS_MAX or not body:
+                break
+            self.read(body)
 
     def read_for(self, words):
         name, body = self.new_name(words), self.line.body
@@ -893,6 +900,23 @@ class Reader:
             step.arguments = kept, value
         if not plan.steps and not self.mistakes:
             self.mistakes[0] = "the script has no step; try the lines `split n1 / n2 n3`, `wait 4` and `heal`"
+
+
+def suspensions(plan):
+    """Yield (step, node index, seconds) for each `wait` during which a node is paused or frozen.
+
+    The step is the one that has suspended the node, and the seconds are the sum of the stated times since then."""
+    suspended = {}
+    for step in plan.steps:
+        if step.verb in ("pause", "freeze"):
+            suspended.update({index: (step, 0) for index in step.arguments[0]})
+        elif step.verb in ("resume", "thaw", "kill", "heal"):
+            for index in list(suspended) if step.verb == "heal" else step.arguments[0]:
+                suspended.pop(index, None)
+        elif step.verb == "wait":
+            for index, (cause, seconds) in suspended.items():
+                suspended[index] = cause, seconds + (step.arguments[0] or 0)
+                yield cause, index, suspended[index][1]
 
 
 def read_plan(path, text, size, default_size, rng, check_options=None):

@@ -13,6 +13,7 @@ one peer port to another, so a cut drops exactly those of its link and direction
 
 import contextlib
 import json
+import math
 import os
 import re
 import shlex
@@ -24,6 +25,7 @@ import time
 from chaos.client import OWN_DATABASE
 from chaos.counters import read_info
 from chaos.lab import FILTER, LOOPBACK, NAT, CannotBuild, cut_rules, table
+from chaos.language import suspensions
 from chaos.nodes import START_S, ChaosNode, Proxy, can_freeze, make_freezer, remove_freezer, write
 from chaos.proxy import MARK
 from chaos.restart import CannotRestart, restart_of
@@ -38,6 +40,8 @@ TABLE = "ringfort_chaos"
 TABLE_OF_PROXY = "ringfort_chaos_proxy"
 HARMLESS = {"output", "application", "commands", "client-proxy"}  # These needs of a script ask nothing of the hosts.
 ALIVE_INTERVAL_S = 1
+OWN_KEYS = "chaos:" + "[0-9a-f]" * 8 + ":*"  # The keys of every run.
+REMOVAL_S = 10  # The wait for each step of their removal.
 
 
 class Refused(CannotBuild):
@@ -86,8 +90,10 @@ class UsersNode(ChaosNode):
         self.how = None  # The Restart of a node that is down.
         self.is_restarted = False
         self.seen_alive = 0  # The monotonic time.
+        self.watchdog_s = None  # After this long without a sign of life, systemd ends the process.
         with contextlib.closing(self.link()) as link:
             own_port = self.introduce(link, wants_pid=prefix is not None)
+            self.reached = plain_address(link.connect().socket.getpeername()[0])
             if self.pid is not None:
                 words = [word.replace("{host}", self.host).replace("{name}", self.name) for word in prefix or ()]
                 self.attach(Shell(words), own_port, is_remote=prefix is not None)
@@ -119,28 +125,46 @@ class UsersNode(ChaosNode):
     def attach(self, shell, own_port, is_remote):
         """Check that the pid belongs to the process at the other end of the connection, so that no other is killed."""
         self.shell, self.running, self.should_run = shell, shell.find(self.pid), True
-        for one in self.sockets():
+        for one in self.sockets() if not is_remote or self.is_listener(self.pid) else ():
             if (one.port, one.remote_port) == (self.client_port, own_port):
                 self.owner = one.uid
+                found = re.search(
+                    r"(?:^|\0)WATCHDOG_USEC=([0-9]{1,18})\0", shell.attempt(f"cat /proc/{self.pid}/environ")[1]
+                )
+                self.watchdog_s = found and int(found[1]) / 1e6
                 return
         shell.close()
         if is_remote:
             raise Refused(
-                f"{shell.name} does not find {self.name} in process {self.pid}; the prefix must lead to the machine or "
-                "container of the node, as root or as the node's user"
+                f"{shell.name} does not find {self.name} in process {self.pid}, listening on port {self.port}; the prefix "
+                "must lead to the machine or container of the node, as root or as the node's user"
             )
         raise Refused(
             f"--pids: process {self.pid} does not listen on port {self.port} of {self.name}, or belongs to another "
             "user; list the pids in the order of --nodes"
         )
 
+    def inodes(self, pid):
+        """Return the inodes of the sockets of a process."""
+        _, files = self.shell.attempt(f"ls -ln /proc/{pid}/fd")  # The process chooses these names.
+        return set(re.findall(r"^[^/\n]* -> socket:\[(\d+)\]$", files, re.MULTILINE))
+
+    def socket_table(self, pid):
+        """Return the TCP sockets in the network namespace of a process."""
+        return list(parse_sockets(self.shell.attempt(f"cat /proc/{pid}/net/tcp /proc/{pid}/net/tcp6")[1]))
+
     def sockets(self):
         """Return the TCP sockets of the process."""
-        proc = f"/proc/{self.pid}"
-        _, files = self.shell.attempt(f"ls -ln {proc}/fd")  # The process chooses these names, so they are kept apart.
-        _, rows = self.shell.attempt(f"cat {proc}/net/tcp {proc}/net/tcp6")
-        inodes = set(re.findall(r"^[^/\n]* -> socket:\[(\d+)\]$", files, re.MULTILINE))
-        return [one for one in parse_sockets(rows) if one.inode in inodes]
+        inodes = self.inodes(self.pid)
+        return [one for one in self.socket_table(self.pid) if one.inode in inodes]
+
+    def is_listener(self, pid):
+        """Return whether a process alone listens at the address in --nodes. No word of the node has a part in this.
+
+        If no listener has the very address, as behind NAT, all listeners on the port count."""
+        listeners = [one for one in self.socket_table("self") if one.is_listening and one.port == self.port]
+        listeners = [one for one in listeners if one.address == self.reached] or listeners
+        return bool(listeners) and {one.inode for one in listeners} <= self.inodes(pid)
 
     def find_restart(self):
         try:
@@ -158,16 +182,31 @@ class UsersNode(ChaosNode):
             return
         self.shell.check()
         if self.should_run and time.monotonic() - self.seen_alive > ALIVE_INTERVAL_S:
+            self.check_watchdog()
             check(self.is_running(), f"{self.name} (pid {self.pid}) exited unexpectedly; see its log")
             self.seen_alive = time.monotonic()
+
+    def watchdog_advice(self):
+        return (
+            f"systemd ends {self.name} when it is suspended for {self.watchdog_s:g} s, the WatchdogSec of its unit; "
+            "use a shorter pause, or `kill`, or raise that setting"
+        )
+
+    def check_watchdog(self):
+        if self.watchdog_s and "pause" in self.shell.guards and not self.is_running():
+            self.shell.dismiss("pause")
+            self.should_run = False
+            raise Refused(f"{self.name} has ended during its pause: {self.watchdog_advice()}")
 
     def pause(self):
         self.shell.guard("pause", self.running.signal("CONT"))
         self.shell.run(self.running.signal("STOP"))
 
     def resume(self):
-        self.shell.run(self.running.signal("CONT"))
-        self.shell.dismiss("pause")
+        self.check_watchdog()
+        if "pause" in self.shell.guards:
+            self.shell.run(self.running.signal("CONT"))
+            self.shell.dismiss("pause")
 
     def kill(self):
         self.how = self.find_restart()
@@ -211,6 +250,8 @@ class UsersNode(ChaosNode):
                 pid = wait_until(lambda: int(self.shell.run(self.how.find)), f"the unit of {self.name} starts")
             else:
                 pid = int(output)
+        elif not self.is_listener(pid):
+            raise Refused(f"{self.name} names the process {pid}, which does not listen on port {self.port}")
         self.pid, self.running, self.should_run, self.is_restarted = pid, self.shell.find(pid), True, True
         if self.how.program:  # Until then, the process has another identity.
             has_begun = f"[ /proc/{pid}/exe -ef {shlex.quote(self.how.program)} ]"
@@ -293,6 +334,9 @@ class UsersCluster:
             raise Refused(f"{script.name} is written for {script.nodes_min} nodes, not {len(self.nodes)}")
         for node in self.nodes if "kill" in needs else ():
             node.find_restart()
+        for step, index, seconds in suspensions(script.plan) if script.plan else ():
+            if seconds >= (self.nodes[index].watchdog_s or math.inf):
+                raise Refused(f"{script.path}:{step.number}: {self.nodes[index].watchdog_advice()}")
 
     def refuse_cuts(self, script):
         if not self.may_cut:
@@ -411,10 +455,30 @@ class UsersCluster:
             node.seen_alive = 0
             node.check_alive()
 
-    def remove_keys(self, keys):
-        """Delete the workload's keys in batches. Raise Failed if the cluster does not serve that."""
-        self.wait_whole(START_S)
-        with contextlib.closing(self.nodes[0].link(10)) as link:
-            for i in range(0, len(keys), 200):
-                batch = keys[i : i + 200]
-                wait_until(lambda: not isinstance(link.call("DEL", *batch), Error), "the tool's keys are deleted")
+    def remove_keys(self):
+        """Delete the keys of this run, and those that a killed run has left. Raise Failed if no node serves that."""
+        links = [node.link(REMOVAL_S) for node in self.nodes]
+
+        def call(*command):
+            for link in links:
+                try:
+                    if not isinstance(reply := link.call(*command), Error):
+                        return [reply]
+                except OSError:
+                    link.close()
+            return None
+
+        def served(*command):
+            return wait_until(
+                lambda: call(*command), "the tool's keys are deleted, as its next run will do", REMOVAL_S
+            )[0]
+
+        try:
+            cursor = None
+            while cursor != b"0":
+                cursor, keys = served("SCAN", cursor or 0, "MATCH", OWN_KEYS, "COUNT", 200)
+                if keys:
+                    served("DEL", *keys)
+        finally:
+            for link in links:
+                link.close()

@@ -5,9 +5,10 @@
 
 import random
 import tempfile
+import unittest.mock
 
 from chaos.lab import CLIENTS
-from chaos.language import FORMS, BadScript, read_plan
+from chaos.language import FORMS, WORDS_MAX, BadScript, Reader, read_plan
 from chaos.scripts import EXAMPLES
 from chaos.support.checks import Failed, check, check_equal
 from chaos.support.processes import ROOT, exit_of
@@ -158,6 +159,24 @@ def a_damaged_script_raises_no_other_error(_):
             pass
 
 
+def a_loop_reads_a_faulty_line_once(_):
+    read_line, numbers = Reader.read_line, []
+    for text, expected, part in (
+        ("repeat 90000\nkill n1 n1\nend", [1, 2], "named twice"),
+        ("repeat 90000\nsplit n1 /" + " rest" * (WORDS_MAX - 2) + "\nend", [1, 2], f"at most {WORDS_MAX} words"),
+    ):
+        numbers.clear()
+        with unittest.mock.patch.object(
+            Reader, "read_line", lambda *both: (numbers.append(both[1].number), read_line(*both))
+        ):
+            try:
+                plan_of(text)
+                check(False, f"{text!r} is accepted")
+            except BadScript as problem:
+                check(part in str(problem) and numbers == expected, f"{problem}, after {len(numbers)} lines")
+    check(plan_of("split n1 /" + " rest" * (WORDS_MAX - 3)).steps, "the longest step is accepted")
+
+
 def dry_run(ringfort, text, *words):
     """Return the exit status and the output of --dry-run for a script, whose path is replaced by `test`."""
     with tempfile.NamedTemporaryFile("w") as file:
@@ -228,6 +247,7 @@ def body():
         the_standard_faults_have_their_shapes,
         the_size_follows_the_script,
         a_mistake_gets_its_line_and_what_is_allowed,
+        a_loop_reads_a_faulty_line_once,
         the_examples_fit_every_size,
         a_damaged_script_raises_no_other_error,
         the_server_checks_the_options,

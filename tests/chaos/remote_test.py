@@ -9,8 +9,10 @@ through a real sshd. The others use the guide's stand-in for SSH, because sshd n
 import json
 import os
 import re
+import socket
 import subprocess
 import sys
+import threading
 
 from chaos.client import Link, Tls
 from chaos.lab import NETWORK, enter_user_namespace
@@ -18,6 +20,7 @@ from chaos.support.checks import check, check_equal
 from chaos.support.processes import END_WITH_PARENT, read_text, run, spawn
 from chaos.support.resp import served
 from chaos.support.waiting import wait_until
+from chaos.users import Refused, UsersNode
 from tests.packaging.guide import PAGE, staged_guide
 from tests.packaging.machines import HERE, SYSTEM_PATH
 from tests.support.cases import main, run_steps
@@ -113,6 +116,13 @@ def nothing_begins_without_consent_or_with_an_impossible_step(deployment):
         ("isolate n1\nwait 1", STAND_IN, 2, "n3 is n3 at"),
         ("kill n1\nclock n2 +1h\ndelay n1 5ms", STAND_IN, 2, "test.chaos:3: `delay n1 5ms`: it cannot work"),
         ("kill n1", "env NAME={name}", 2, "does not find n1"),
+        (
+            "pause n2\nwait 30\nkill n1\nwait 30",
+            STAND_IN,
+            2,
+            "test.chaos:1: systemd ends n2 when it is suspended for 60 s",
+        ),
+        ("pause n2\nwait 59\nresume n2\nwait 30", STAND_IN, 2, "nothing was done"),
         ("kill n1", "false {host}", 4, "the shell does not answer"),
     ):
         process = deployment.start(script, prefix=prefix)
@@ -138,7 +148,7 @@ def all_faults_work_and_touch_nothing_else(deployment):
 
 
 def faults_end_when_the_tool_is_killed(deployment):
-    process = deployment.start("wait 0\nisolate n1\npause n2\nkill n3\nreset clients\nwait 1h\n", "--yes")
+    process = deployment.start("wait 0\nisolate n1\npause n2\nkill n3\nreset clients\nwait 59\n", "--yes")
     check(any("reset clients" in line for line in process.stdout), "the faults have begun")
     check(deployment.rules() != deployment.firewalls and not deployment.link(1, 0.2).status(), "they are in effect")
     process.kill()
@@ -148,6 +158,45 @@ def faults_end_when_the_tool_is_killed(deployment):
         wait_until(deployment.link(index, 1).status, f"n{index + 1} answers")
 
 
+def a_node_that_its_watchdog_ends_is_explained_and_no_keys_are_left(deployment):
+    """The test stands in for the watchdog. The killed tool of the previous step has left keys too."""
+    check("db13:" in served(deployment.link(0), "INFO", "keyspace").decode(), "the killed run has left keys")
+    systemctl = [*deployment.machines[1].command("env", f"PATH={deployment.machine_path}"), "systemctl"]
+    process = deployment.start("wait 0\npause n2\nreset clients\nwait for never\n", "--yes", "--run", "sleep 1000")
+    check(any("reset clients" in line for line in process.stdout), "the pause has begun")
+    run(deployment.machines[1].command("sh", "-c", f"kill -9 {run([*systemctl, 'show']).strip()}"))
+    output, _ = process.communicate(timeout=120)
+    check(process.returncode == 2 and "n2 has ended during its pause: systemd ends n2" in output, output)
+    check_equal(
+        served(deployment.link(0), "EVAL", "redis.call('SELECT', 13) return redis.call('KEYS', '*')", 0), [], "keys"
+    )
+
+
+def only_the_listener_on_the_port_is_signalled(deployment):
+    """A mock names another process, with the ports of a connection that this process really has."""
+    with socket.create_server(("127.0.0.1", 0)) as mock, socket.create_server(("127.0.0.1", 0)) as service:
+        far = socket.create_connection(service.getsockname())
+        other = subprocess.Popen([*END_WITH_PARENT, "sleep", "600"], stdin=service.accept()[0], stdout=service)
+        replies = [
+            json.dumps({"members": [{"self": True, "name": "n1", "peer": "127.0.0.1:1"}]}),
+            f"addr=127.0.0.1:{far.getsockname()[1]} laddr=127.0.0.1:{service.getsockname()[1]}",
+            f"process_id:{other.pid}\r\n",
+        ]
+        answers = "+OK\r\n" + "".join(f"${len(reply)}\r\n{reply}\r\n" for reply in replies)
+        connections = []
+        threading.Thread(
+            target=lambda: (connections.append(mock.accept()[0]), connections[0].sendall(answers.encode()))
+        ).start()
+        try:
+            UsersNode(0, f"127.0.0.1:{mock.getsockname()[1]}", None, None, prefix=["env", "NAME={name}"])
+            check(False, "the tool has accepted a process that does not listen on the node's port")
+        except Refused as problem:
+            check(f"in process {other.pid}, listening on port" in str(problem), str(problem))
+        finally:
+            other.kill()
+            other.wait()
+
+
 def body():
     enter_user_namespace()
     with staged_guide(sys.argv[1], PAGE.partition("If a node does not become ready")[0]) as (directory, machines):
@@ -155,6 +204,8 @@ def body():
             nothing_begins_without_consent_or_with_an_impossible_step,
             all_faults_work_and_touch_nothing_else,
             faults_end_when_the_tool_is_killed,
+            a_node_that_its_watchdog_ends_is_explained_and_no_keys_are_left,
+            only_the_listener_on_the_port_is_signalled,
         ]
         run_steps(steps, Deployment(directory, machines))
 
