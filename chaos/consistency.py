@@ -2,7 +2,7 @@
 
 With `linearizable` consistency, every read must see every earlier write. With `quorum` consistency, which includes
 R + W <= N and sloppy quorums, a read may be stale. But no read may return what nobody wrote, and once the replicas
-have converged, each key must hold a write that no acknowledged write has replaced (docs/concepts/guarantees.md).
+have converged, each key must hold a write that no acknowledged write has replaced (docs/reference/contract.md).
 """
 
 import bisect

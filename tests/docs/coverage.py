@@ -21,7 +21,7 @@ def read(path):
 
 def mutant_problems(header):
     broken = dict(re.findall(r"^    X[(](\w+), (\d+),", header, re.MULTILINE))
-    guarantees = set(re.findall(r"^## (\d+)\. ", read("docs/concepts/guarantees.md"), re.MULTILINE))
+    guarantees = set(re.findall(r"^## (\d+)\. ", read("docs/reference/contract.md"), re.MULTILINE))
     assert guarantees
     return [f"guarantee {number} has no mutant" for number in sorted(guarantees - set(broken.values()))] + [
         f"mutant {name}: there is no guarantee {number}"

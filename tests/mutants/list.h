@@ -1,7 +1,7 @@
 /* tests/mutants/list.h - the known bugs that test programs can switch on (base/mutant.h).
  *
  * Each entry gives the name of a mutant, the number of the guarantee that it breaks
- * (docs/concepts/guarantees.md; 0: a property without a number), and the guard that it disables. */
+ * (docs/reference/contract.md; 0: a property without a number), and the guard that it disables. */
 #pragma once
 
 /* Mutants that the simulator or a transcript must kill (tests/sim/mutants.c). */

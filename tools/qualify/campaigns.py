@@ -174,7 +174,7 @@ STEPS = [
         "Disks that lose synced data",
         "./dev damage --seconds {seconds} --seed {seed}",
         2,
-        own_files=("tests/e2e/disk/corruption.py", "docs/concepts/guarantees.md"),
+        own_files=("tests/e2e/disk/corruption.py", "docs/reference/contract.md"),
         counts={"damaged disks": counted("damage_rounds")},
     ),
     Step(

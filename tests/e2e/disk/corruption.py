@@ -55,7 +55,7 @@ class Excuse:
 # its last write (guarantee 6). This lasts from `expose` until the key is set again, or the cluster has healed.
 LAST_WRITE_MISSED = Excuse(
     "last_write_missed",
-    "concepts/guarantees.md",
+    "reference/contract.md",
     "If one of them had also missed the last write of that key, a request that asks only these two can "
     "act on the earlier state until anti-entropy has delivered the write.",
 )

@@ -190,7 +190,7 @@ static bool is_deferred_for_long(const struct sim *sim, const struct anomaly *an
 /* -- The table. The comment of a row gives its cause. */
 
 #define ERRORS "clients/errors.md"
-#define GUARANTEES "concepts/guarantees.md"
+#define GUARANTEES "reference/contract.md"
 #define FAILURE_MODES "operating/failure-modes.md"
 #define DAMAGED_TOGETHER                                                                           \
     "This requires that fewer than W replicas of a write are damaged at the same time."
