@@ -155,7 +155,8 @@ static int64_t count_change(struct data_call *call, bool *is_known)
         if (!entry->written || key_database(entry->key) != context->database) {
             continue;
         }
-        change += entry->live - (!is_flushed && entry->base->live);
+        /* The replicas count an expired value for as long as they store it. */
+        change += entry->live - (!is_flushed && (entry->base->live || entry->base->expiry_ms != 0));
         if (entry->failure != OUTCOME_DONE && !is_flushed) {
             txn_view_fail(context->view, entry->failure);
             data_suspend(context);
