@@ -13,6 +13,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/forward/forward.h"
+#include "quorum/record/tally.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -74,7 +75,7 @@ struct changes_response {
 struct op change_source_operation(const struct env *env, enum op_kind kind, struct bytes key)
 {
     const struct replica_set *set = placement_authoritative_set(env, partition_of_key(env, key));
-    uint8_t majority = (uint8_t)(set->count / 2 + 1);
+    uint8_t majority = (uint8_t)tally_majority_size(set->count);
 
     return (struct op){.kind = kind,
                        .key = key,

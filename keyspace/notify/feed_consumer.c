@@ -11,6 +11,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/record/key.h"
+#include "quorum/record/tally.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/membership/configuration.h"
 
@@ -170,13 +171,17 @@ static void break_link(struct feed_consumer *consumer, struct feed_link *link)
  * quorum. If the quorums need not overlap, a majority must do. */
 static bool is_set_covered(const struct feed_consumer *consumer, const struct replica_set *set)
 {
-    unsigned open = 0;
+    uint32_t open = 0;
 
     for (unsigned i = 0; i < set->count; i++) {
-        open += consumer->links[set->members[i]].state == LINK_OPEN;
+        if (consumer->links[set->members[i]].state == LINK_OPEN) {
+            mask_add(&open, i);
+        }
     }
-    return set->r + set->w > set->count ? open + MIN(set->r, set->w) > set->count
-                                        : 2 * open > set->count;
+    if (set->r + set->w <= set->count) {
+        return tally_is_majority(set->count, open);
+    }
+    return tally_is_met(tally_blocking(tally_of_list(set->count, MIN(set->r, set->w))), open);
 }
 
 /* A value is cached only if the feeds meet every read quorum (rule 4 of model/tracking_model.py).
@@ -443,9 +448,10 @@ static bool is_visible(const struct feed_consumer *consumer, const struct write 
     if (!options_has_transactions(consumer->env->config, key_database(write->key))) {
         return false;
     }
+    struct tally meets_reads = tally_blocking(tally_of_list(sets->new.count, sets->new.r));
     return write->is_final || MUTANT(tracking_announces_early) ||
            (write->state.kind != KEY_STATE_UNKNOWN && write->state.kind != KEY_STATE_MERGED &&
-            sets->old.count == 0 && write->reports_count + sets->new.r > sets->new.count);
+            sets->old.count == 0 && write->reports_count >= meets_reads.needed[0]);
 }
 
 static void on_prefix_change(struct feed_consumer *consumer, const struct message_feed *change)

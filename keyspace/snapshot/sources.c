@@ -2,6 +2,7 @@
 
 #include "quorum/record/key.h"
 #include "quorum/record/merge.h"
+#include "quorum/record/tally.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "txn/commit/apply.h"
 
@@ -169,15 +170,18 @@ int snapshot_sources_nearest(const struct snapshot_sources *sources,
 static bool covers_set(const struct snapshot_sources *sources, const struct snapshot_copies *copies,
                        const struct replica_set *set)
 {
-    int found = 0;
+    uint32_t found = 0;
 
     for (unsigned i = 0; i < copies->count; i++) {
         const struct snapshot_copy *copy = &copies->items[i];
-        found += !copy->is_failed &&
-                 snapshot_sources_state(sources, copies, i)->trust > SNAPSHOT_UNVERIFIED &&
-                 replica_set_index(set, sources->descriptions[copy->source].member) >= 0;
+        int position = replica_set_index(set, sources->descriptions[copy->source].member);
+        if (position >= 0 && !copy->is_failed &&
+            snapshot_sources_state(sources, copies, i)->trust > SNAPSHOT_UNVERIFIED) {
+            mask_add(&found, (unsigned)position);
+        }
     }
-    return set->count == 0 || found >= MIN(set->r, set->count - set->w + 1);
+    return tally_is_met(tally_blocking(tally_of_list(set->count, set->w)), found) ||
+           tally_is_met(tally_of_list(set->count, set->r), found);
 }
 
 bool snapshot_sources_have_quorum(const struct snapshot_sources *sources,

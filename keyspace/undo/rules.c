@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "quorum/record/key.h"
+#include "quorum/record/tally.h"
 #include "quorum/vnode/range_tombstone.h"
 
 enum {
@@ -98,14 +99,14 @@ bool undo_is_present(const struct flush_copy *copy)
 }
 
 /* What some of the copies of a part amount to. */
-struct tally {
+struct coverage {
     bool meets_every_quorum;
     /* The copies are enough to read the part (rule 6 of model/flush_undo_model.py). */
     bool suffices;
 };
 
-static struct tally tally_of(const struct flush_part *part,
-                             bool (*counts)(const struct flush_copy *), bool with_overtaken)
+static struct coverage coverage_of(const struct flush_part *part,
+                                   bool (*counts)(const struct flush_copy *), bool with_overtaken)
 {
     const struct kept_flush *latest = &part->copies[0].kept;
     struct dotset applied = {0};
@@ -116,31 +117,37 @@ static struct tally tally_of(const struct flush_part *part,
             latest = &part->copies[i].kept;
         }
     }
-    int absent_count = latest->replicas.count;
+    uint32_t present = 0;
     for (const struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
         if (counts(copy) && (with_overtaken || !copy->kept.is_overtaken)) {
-            absent_count -= replica_set_index(&latest->replicas, copy->member) >= 0;
+            int position = replica_set_index(&latest->replicas, copy->member);
+            if (position >= 0) {
+                mask_add(&present, (unsigned)position);
+            }
             dotset_join(&applied, &copy->kept.vector);
             has_any = true;
         }
     }
-    struct tally tally = {.meets_every_quorum = absent_count < latest->replicas.w};
-    tally.suffices =
-        tally.meets_every_quorum ||
+    struct tally w = tally_of_list(latest->replicas.count, latest->replicas.w);
+    /* A part of which no member has a copy names no replicas. */
+    struct coverage coverage = {.meets_every_quorum =
+                                    present != 0 && tally_is_met(tally_blocking(w), present)};
+    coverage.suffices =
+        coverage.meets_every_quorum ||
         (has_any && (dotset_covers(&applied, &latest->range.gone) || MUTANT(undo_trusts_any_copy)));
     dotset_release(&applied);
-    return tally;
+    return coverage;
 }
 
 bool undo_copies_suffice(const struct flush_part *part, bool (*counts)(const struct flush_copy *))
 {
-    return tally_of(part, counts, true /* with_overtaken */).suffices;
+    return coverage_of(part, counts, true /* with_overtaken */).suffices;
 }
 
 /* An overtaken copy can claim a write whose value it no longer had. */
 bool undo_is_certain(const struct flush_part *part)
 {
-    return tally_of(part, undo_is_readable, false /* with_overtaken */).suffices;
+    return coverage_of(part, undo_is_readable, false /* with_overtaken */).suffices;
 }
 
 /* A transaction can commit below the flush after a replica has saved its vector. Only a quorum is
@@ -153,7 +160,7 @@ bool undo_must_wait(const struct flush_part *part)
         is_sweeping |= undo_is_present(&part->copies[i]) && !undo_is_readable(&part->copies[i]);
     }
     return is_sweeping &&
-           !tally_of(part, undo_is_readable, false /* with_overtaken */).meets_every_quorum;
+           !coverage_of(part, undo_is_readable, false /* with_overtaken */).meets_every_quorum;
 }
 
 uint64_t undo_count_keys(const struct flush_part *part)

@@ -1,6 +1,7 @@
 #include "node/cluster/force_recover.h"
 
 #include "keyspace/membership.h"
+#include "quorum/record/tally.h"
 #include "ring/membership/forced_reconfig.h"
 
 struct losses {
@@ -36,7 +37,7 @@ bool force_recover_has_majority(const struct force_recover *recover)
     struct losses losses;
 
     find_losses(recover, &losses);
-    return 2 * losses.voters_left > losses.voters;
+    return losses.voters_left >= tally_majority_size(losses.voters);
 }
 
 /* Append a line with the names of either the lost or the surviving members. */
@@ -59,7 +60,7 @@ static void put_voters(const struct force_recover *recover, const struct losses 
     ASSERT(losses->voters_left <= losses->voters);
     buf_printf(out, "%u of the %u members that vote on membership changes can still vote\n",
                losses->voters_left, losses->voters);
-    if (2 * losses->voters_lost > losses->voters) {
+    if (losses->voters_lost >= tally_majority_size(losses->voters)) {
         buf_printf(out, "the lost members are a majority: if they are only cut off from this node, "
                         "they are still serving, and a recovery splits the cluster in two\n");
     }
@@ -146,8 +147,8 @@ const char *force_recover_run(struct force_recover *recover, bool accept, struct
     topology_complete(recover->topology);
     node_env_random(recover->env, &random, sizeof(random));
     forced_reconfig_build(latest, losses.lost, losses.epochs, random, &next, &toll);
-    bool is_needed =
-        2 * losses.voters_left <= losses.voters || toll.empty + toll.at_risk + toll.cannot_move > 0;
+    bool is_needed = losses.voters_left < tally_majority_size(losses.voters) ||
+                     toll.empty + toll.at_risk + toll.cannot_move > 0;
     if (is_needed && (!accept || count_copies(recover, &next))) {
         put_names(recover, &losses, true /* lost */, out);
         put_names(recover, &losses, false /* lost */, out);

@@ -1,6 +1,7 @@
 #include "node/cluster/membership.h"
 
 #include "config/address.h"
+#include "quorum/record/tally.h"
 #include "ring/host.h"
 
 #include <string.h>
@@ -104,7 +105,8 @@ static void report_on_member(const struct membership *membership,
 static bool configuration_is_current(struct membership *membership, enum change_kind kind)
 {
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
-    unsigned count = configuration_voters(&membership->topology->latest, voters), answered = 0;
+    unsigned count = configuration_voters(&membership->topology->latest, voters);
+    uint32_t answered = 0;
 
     ASSERT(kind < ARRAY_COUNT(membership->polls));
     bool is_first_poll = membership->env->now.ns >= membership->polls[kind].until_ns;
@@ -114,13 +116,15 @@ static bool configuration_is_current(struct membership *membership, enum change_
     membership->polls[kind].until_ns = node_env_after_ns(membership->env, PROPOSER_REQUEST_TTL_MS);
     for (unsigned i = 0; i < count; i++) {
         const struct link_peer *peer = &membership->links->peers[voters[i]];
-        answered += voters[i] == membership->members->self ||
-                    peer->acked_ns >= membership->polls[kind].since_ns;
+        if (voters[i] == membership->members->self ||
+            peer->acked_ns >= membership->polls[kind].since_ns) {
+            mask_add(&answered, i);
+        }
         if (is_first_poll && peer->connection != NULL) {
             heartbeat_ping(membership->heartbeat, peer->connection);
         }
     }
-    return 2 * answered > count;
+    return tally_is_majority(count, answered);
 }
 
 /* Return what remains to be done for an agreed request that concerns the whole cluster. */

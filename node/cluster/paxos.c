@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "keyspace/membership.h"
+#include "quorum/record/tally.h"
 
 #include <string.h>
 
@@ -94,12 +95,15 @@ static bool may_vote(const struct paxos *paxos)
 {
     const struct configuration *latest = &paxos->topology->latest;
     uint16_t voters[CONFIGURATION_VOTERS_MAX], self = paxos->members->self;
-    unsigned count = configuration_voters(latest, voters), trusted_count = 0;
+    unsigned count = configuration_voters(latest, voters);
+    uint32_t trusted = 0;
     bool is_voter = false;
 
     for (unsigned i = 0; i < count; i++) {
         is_voter = is_voter || voters[i] == self;
-        trusted_count += topology_trusts_voter(paxos->topology, voters[i]);
+        if (topology_trusts_voter(paxos->topology, voters[i])) {
+            mask_add(&trusted, i);
+        }
     }
     if (!is_voter || paxos->identity->phase != PHASE_SERVING || paxos->durability->rebuilding) {
         return false;
@@ -107,7 +111,7 @@ static bool may_vote(const struct paxos *paxos)
     if (topology_trusts_voter(paxos->topology, self)) {
         return true;
     }
-    return 2 * trusted_count <= count && !MUTANT(power_loss_ends_votes) &&
+    return !tally_is_majority(count, trusted) && !MUTANT(power_loss_ends_votes) &&
            durability_lost_only_unsynced(paxos->durability, latest->members[self].epoch);
 }
 

@@ -3,6 +3,7 @@
 #include "base/list.h"
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "quorum/record/tally.h"
 #include "ring/host.h"
 
 enum {
@@ -509,7 +510,7 @@ static bool is_confirmed_by_region(struct user_replication *sync)
             intact_count += link_is_up(sync->links, i) && is_intact(sync, i);
         }
     }
-    return 2 * intact_count > members_count;
+    return intact_count >= tally_majority_size(members_count);
 }
 
 /* Return a time before which a live peer has sent everything that this node has received from it.

@@ -59,7 +59,7 @@ static bool can_form(const struct request *request, struct tally need, uint32_t 
                      unsigned spare)
 {
     if (request_is_sloppy(request)) {
-        need = sloppy_quorum(need, round_ready(&request->round), able, spare);
+        need = tally_sloppy(need, round_ready(&request->round), able, spare);
     }
     return tally_is_possible(need, able, spare);
 }

@@ -51,7 +51,7 @@ void replicate_finish(struct coordinator *coordinator, struct request *request)
     result->got = (uint8_t)replica_count((round->counted | only_hinted) & round->w.sets[0]);
     result->fallbacks = (uint8_t)replica_count(only_hinted & round->w.sets[0]);
     if (request_is_sloppy(request) && result->got < result->needed) {
-        /* Old replicas have served as fallbacks: see sloppy_quorum. */
+        /* Old replicas have served as fallbacks: see tally_sloppy. */
         result->fallbacks = (uint8_t)(result->fallbacks + result->needed - result->got);
         result->got = result->needed;
     }

@@ -4,6 +4,7 @@
 #include "base/coverage.h"
 #include "base/mutant.h"
 #include "quorum/env/options.h"
+#include "quorum/record/tally.h"
 #include "ring/slot.h"
 
 #include <string.h>
@@ -16,7 +17,7 @@ static void update_quorum_sizes(struct env *env)
     env->w = (uint8_t)env->config->w;
     if (env->replicas_max < env->config->n) {
         env->n = env->replicas_max;
-        env->r = env->w = (uint8_t)(env->n / 2 + 1);
+        env->r = env->w = (uint8_t)tally_majority_size(env->n);
     }
     ASSERT(env->n > 0);
     ASSERT(env->n <= QUORUM_REPLICAS_MAX);
@@ -157,7 +158,8 @@ uint32_t placement_regional_sources(const struct env *env, uint16_t partition, u
         bool is_removed = (region & list->new) == 0 && !MUTANT(removed_region_ignored);
         bool is_own = region == list->local && !MUTANT(copy_from_any_region);
         region &= authoritative;
-        if ((is_own || is_removed) && 2 * replica_count(region & merged) < replica_count(region)) {
+        struct tally majority = tally_of_majority((struct tally){.sets = {(uint16_t)region}});
+        if ((is_own || is_removed) && !tally_is_met(tally_blocking(majority), merged)) {
             sources |= region;
         }
     }

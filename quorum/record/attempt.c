@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "quorum/record/sibling.h"
+#include "quorum/record/tally.h"
 #include "ring/membership/configuration.h"
 
 enum {
@@ -416,20 +417,27 @@ bool attempt_group_may_issue(const struct attempt_group *group, unsigned voter)
     return set_has(&group->sets[group->sets[1].count > 0], voter);
 }
 
-unsigned attempt_set_count(const struct attempt_set *set, const uint8_t *flags, uint8_t mask)
+uint32_t attempt_set_mask(const struct attempt_set *set, const uint8_t *flags, uint8_t mask)
 {
-    unsigned count = 0;
+    uint32_t voters = 0;
 
     for (unsigned i = 0; i < set->count; i++) {
-        count += (flags[set->voters[i]] & mask) != 0;
+        if ((flags[set->voters[i]] & mask) != 0) {
+            mask_add(&voters, i);
+        }
     }
-    return count;
+    return voters;
+}
+
+bool attempt_set_has_quorum(const struct attempt_set *set, const uint8_t *flags, uint8_t mask)
+{
+    return tally_is_met(tally_of_list(set->count, set->quorum), attempt_set_mask(set, flags, mask));
 }
 
 bool attempt_group_has_quorum(const struct attempt_group *group, const uint8_t *flags, uint8_t mask)
 {
-    return attempt_set_count(&group->sets[0], flags, mask) >= group->sets[0].quorum &&
-           attempt_set_count(&group->sets[1], flags, mask) >= group->sets[1].quorum;
+    return attempt_set_has_quorum(&group->sets[0], flags, mask) &&
+           attempt_set_has_quorum(&group->sets[1], flags, mask);
 }
 
 const struct attempt_group *attempt_find_short_group(const struct attempt_header *header,

@@ -123,9 +123,11 @@ uint64_t attempt_id_key(struct attempt_id id);
 int attempt_voter_index(const struct attempt_header *header, uint16_t member);
 /* Return true if the voter with this index is in one of the group's sets. */
 bool attempt_group_has(const struct attempt_group *group, unsigned voter);
-/* Return how many voters of `set` have one of the bits of `mask` in `flags`, which is indexed by
- * voter. */
-unsigned attempt_set_count(const struct attempt_set *set, const uint8_t *flags, uint8_t mask);
+/* Return the voters of `set`, by their position in it, that have one of the bits of `mask` in
+ * `flags`, which is indexed by voter. */
+uint32_t attempt_set_mask(const struct attempt_set *set, const uint8_t *flags, uint8_t mask);
+/* Return true if those voters are a quorum of the set. */
+bool attempt_set_has_quorum(const struct attempt_set *set, const uint8_t *flags, uint8_t mask);
 /* Return true if those voters are a quorum of the group. */
 bool attempt_group_has_quorum(const struct attempt_group *group, const uint8_t *flags,
                               uint8_t mask);

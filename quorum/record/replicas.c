@@ -1,13 +1,15 @@
 /* quorum/record/replicas.c - the replicas of one partition in one configuration. */
 #include "quorum/record/replicas.h"
 
+#include "quorum/record/tally.h"
+
 void replica_set_init_quorums(struct replica_set *set, unsigned n, unsigned r, unsigned w)
 {
     ASSERT(set->count <= REPLICA_SET_MAX);
     ASSERT(set->count > 0);
     bool shrunk = set->count < n;
-    set->r = (uint8_t)(shrunk ? set->count / 2U + 1U : r);
-    set->w = (uint8_t)(shrunk ? set->count / 2U + 1U : w);
+    set->r = (uint8_t)(shrunk ? tally_majority_size(set->count) : r);
+    set->w = (uint8_t)(shrunk ? tally_majority_size(set->count) : w);
 }
 
 const struct replica_set *replica_sets_authoritative(const struct replica_sets *sets)

@@ -11,10 +11,19 @@ struct tally tally_of_count(struct tally tally, unsigned count)
     return tally;
 }
 
+struct tally tally_of_as_many(struct tally tally, uint32_t mask)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        tally.needed[i] = (uint8_t)replica_count(tally.sets[i] & mask);
+    }
+    return tally;
+}
+
 struct tally tally_of_majority(struct tally tally)
 {
     for (unsigned i = 0; i < 2; i++) {
-        tally.needed[i] = (uint8_t)(tally.sets[i] != 0 ? replica_count(tally.sets[i]) / 2 + 1 : 0);
+        unsigned size = replica_count(tally.sets[i]);
+        tally.needed[i] = (uint8_t)(size > 0 ? tally_majority_size(size) : 0);
     }
     return tally;
 }
@@ -35,7 +44,7 @@ struct tally tally_in_region(struct tally global, uint32_t region, unsigned coun
         unsigned size = replica_count(global.sets[i] & region);
         if (size > 0) {
             global.sets[i] &= MUTANT(region_counts_any_replica) ? UINT16_MAX : (uint16_t)region;
-            global.needed[i] = (uint8_t)(count == 0 ? size / 2 + 1 : MIN(count, size));
+            global.needed[i] = (uint8_t)(count == 0 ? tally_majority_size(size) : MIN(count, size));
         }
     }
     return global;
@@ -59,6 +68,19 @@ struct tally tally_with_region(struct tally global, uint32_t region)
         }
     }
     return global;
+}
+
+struct tally tally_sloppy(struct tally need, uint32_t ready, uint32_t copies, unsigned fallbacks)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        unsigned available = replica_count(ready & need.sets[i]) + fallbacks;
+        unsigned outside = replica_count(copies & tally_members(need) & ~(uint32_t)need.sets[i]);
+        if (available < need.needed[i]) {
+            unsigned stand_ins = MIN(need.needed[i] - available, outside);
+            need.needed[i] = (uint8_t)(need.needed[i] - stand_ins);
+        }
+    }
+    return need;
 }
 
 struct tally_count tally_count(struct tally tally, uint32_t mask, unsigned spare)

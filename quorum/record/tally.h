@@ -2,7 +2,11 @@
  *
  * A replica mask has bit i set for replica i of the partition's struct replica_list. While a
  * partition moves, it has a new and an old replica set, and a quorum is needed in both
- * (model/move_model.py). Pure; owns no memory. */
+ * (model/move_model.py). Pure; owns no memory.
+ *
+ * Every quorum is counted here: a caller collects a mask, builds a struct tally, and asks
+ * tally_is_met. A mask cannot count a replica twice, and a tally ignores the members outside its
+ * sets. For voters that are in no replica list, tally_of_list numbers them by their position. */
 #pragma once
 
 #include "quorum/record/replicas.h"
@@ -17,6 +21,12 @@ struct tally {
 struct tally_count {
     unsigned needed, got;
 };
+
+/* Return the least number that is more than half of `count`. */
+static inline unsigned tally_majority_size(unsigned count)
+{
+    return count / 2 + 1;
+}
 
 /* Return true if `mask` has enough replicas of each set. */
 static inline bool tally_is_met(struct tally tally, uint32_t mask)
@@ -39,6 +49,20 @@ static inline struct tally tally_max(struct tally a, struct tally b)
     return a;
 }
 
+/* Return the quorum of `needed` among the `count` members of a single list, such as a struct
+ * replica_set. Bit i of a mask then stands for position i. An empty list needs nobody. */
+static inline struct tally tally_of_list(unsigned count, unsigned needed)
+{
+    ASSERT(count <= QUORUM_REPLICAS_MAX);
+    return (struct tally){{(uint16_t)(mask_of(count) - 1)}, {(uint8_t)(count > 0 ? needed : 0)}};
+}
+
+/* Return true if `mask` has a majority of such a list. An empty list has none. */
+static inline bool tally_is_majority(unsigned count, uint32_t mask)
+{
+    return count > 0 && tally_is_met(tally_of_list(count, tally_majority_size(count)), mask);
+}
+
 /* Return the quorum of the default W of each set. */
 static inline struct tally tally_of_w(const struct replica_list *list,
                                       const struct replica_sets *sets)
@@ -55,6 +79,8 @@ static inline struct tally tally_of_r_and_w(const struct replica_list *list,
 
 /* Return the quorum of `count` replicas in each set of `tally`, or of all in a smaller set. */
 struct tally tally_of_count(struct tally tally, unsigned count);
+/* Return the quorum of as many replicas in each set of `tally` as `mask` has there. */
+struct tally tally_of_as_many(struct tally tally, uint32_t mask);
 /* Return the quorum of a majority in each set of `tally`. */
 struct tally tally_of_majority(struct tally tally);
 /* Return the smallest quorum that overlaps every quorum of `tally` in each set. For example, if
@@ -71,6 +97,14 @@ struct tally tally_of_regional_read(struct tally global, const struct replica_se
                                     uint32_t region, unsigned count);
 /* Return `global`, raised until any replicas that meet it include a majority of `region`. */
 struct tally tally_with_region(struct tally global, uint32_t region);
+/* Return the quorum of a sloppy write, given the masks of the `ready` replicas and of those that
+ * have `copies`, and the number of usable fallbacks. It is `need` unless the partition moves.
+ *
+ * During a move, the members that would be fallbacks can all be replicas. If one set has too few
+ * ready replicas and fallbacks, the copies outside that set therefore make up the difference. For
+ * example, a partition moves from A, B, C to A, B, D, and A and B are down. C and D then suffice
+ * for W = 2. They need no hints, because anti-entropy and the handoff pass on their writes. */
+struct tally tally_sloppy(struct tally need, uint32_t ready, uint32_t copies, unsigned fallbacks);
 /* Count the replicas in `mask`, and up to `spare` fallbacks in place of the others. Return the
  * count of the first set that falls short, or of the last set if the quorum is met. */
 struct tally_count tally_count(struct tally tally, uint32_t mask, unsigned spare);

@@ -31,7 +31,7 @@ static struct sizes sizes_in(const struct replica_set *set, const struct options
         sizes.w = MIN(w, set->count);
     }
     if (options->needs_majority) {
-        uint8_t majority = (uint8_t)(set->count / 2 + 1);
+        uint8_t majority = (uint8_t)tally_majority_size(set->count);
         sizes = (struct sizes){MAX(sizes.r, majority), MAX(sizes.w, majority)};
     }
     if (options->w_includes_r) {

@@ -502,7 +502,7 @@ static struct tally current_need(const struct round *round)
     if (!is_sloppy(round)) {
         return round->need;
     }
-    return sloppy_quorum(round->need, round_ready(round), round->counted, usable_fallbacks(round));
+    return tally_sloppy(round->need, round_ready(round), round->counted, usable_fallbacks(round));
 }
 
 static bool has_quorum(const struct round *round)
@@ -547,7 +547,7 @@ static bool can_reach(const struct round *round, struct tally need)
 
     if (is_sloppy(round)) {
         spare = usable_fallbacks(round);
-        need = sloppy_quorum(need, round_ready(round), round->counted | able, spare);
+        need = tally_sloppy(need, round_ready(round), round->counted | able, spare);
     }
     return tally_is_possible(need, round->counted | round_hinted(round) | able, spare);
 }
@@ -714,12 +714,8 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
 static void prepare_arbitration(struct round *round)
 {
     uint64_t now_ns = round->rounds->env->now.ns;
-    struct tally all = round->need;
 
-    for (unsigned i = 0; i < ARRAY_COUNT(all.sets); i++) {
-        all.needed[i] = (uint8_t)replica_count(all.sets[i] & round_ready(round));
-    }
-    round->need = tally_max(round->need, all);
+    round->need = tally_max(round->need, tally_of_as_many(round->need, round_ready(round)));
     round->preferred_until_ns = now_ns / 2 + MAX(now_ns, round->pending.deadline_ns) / 2;
     round->query.want_vector = true;
 }

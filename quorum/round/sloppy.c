@@ -28,19 +28,6 @@ unsigned sloppy_usable_fallbacks(const struct env *env, uint16_t partition, bool
     return count;
 }
 
-struct tally sloppy_quorum(struct tally need, uint32_t ready, uint32_t copies, unsigned fallbacks)
-{
-    for (unsigned i = 0; i < 2; i++) {
-        unsigned available = replica_count(ready & need.sets[i]) + fallbacks;
-        unsigned outside = replica_count(copies & tally_members(need) & ~(uint32_t)need.sets[i]);
-        if (available < need.needed[i]) {
-            unsigned stand_ins = MIN(need.needed[i] - available, outside);
-            need.needed[i] = (uint8_t)(need.needed[i] - stand_ins);
-        }
-    }
-    return need;
-}
-
 void sloppy_init(struct sloppy *sloppy, struct group_commit *commit, const struct message *write,
                  uint64_t sequence)
 {

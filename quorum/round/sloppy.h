@@ -35,14 +35,6 @@ struct sloppy {
 
 /* Return the number of live fallbacks with disk space for a write, which may be `small`. */
 unsigned sloppy_usable_fallbacks(const struct env *env, uint16_t partition, bool small);
-/* Return the quorum of a sloppy write, given the masks of the `ready` replicas and of those that
- * have `copies`, and the number of usable fallbacks. It is `need` unless the partition moves.
- *
- * During a move, the members that would be fallbacks can all be replicas. If one set has too few
- * ready replicas and fallbacks, the copies outside that set therefore make up the difference. For
- * example, a partition moves from A, B, C to A, B, D, and A and B are down. C and D then suffice
- * for W = 2. They need no hints, because anti-entropy and the handoff pass on their writes. */
-struct tally sloppy_quorum(struct tally need, uint32_t ready, uint32_t copies, unsigned fallbacks);
 /* Initialize without hints. `write` is a replicated write in batch `sequence`, and is borrowed. */
 void sloppy_init(struct sloppy *sloppy, struct group_commit *commit, const struct message *write,
                  uint64_t sequence);

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "quorum/record/replicas.h"
+#include "quorum/record/tally.h"
 
 static uint64_t sum_of(const struct verdicts *verdicts, unsigned replica, uint32_t slot,
                        bool persistent_only)
@@ -125,7 +126,7 @@ enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot,
     if (differing_mask != 0) {
         for (unsigned i = 0; i < verdicts->count; i++) {
             uint32_t others = differing_from(verdicts, i, slot, persistent_only);
-            if ((unsigned)__builtin_popcount(others) * 2 < verdicts->count) {
+            if (tally_is_majority(verdicts->count, ~others)) {
                 verdicts->outvoted |= others;
             }
         }

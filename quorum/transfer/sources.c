@@ -6,6 +6,7 @@
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
+#include "quorum/record/tally.h"
 #include "quorum/transfer/receiver.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/vnodes.h"
@@ -124,7 +125,8 @@ unsigned sources_to_meet_quorums(const struct transfer *transfer, unsigned avail
     const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
     unsigned voting =
         MIN((unsigned)MAX(set->r, set->w), placement_other_copies(env, transfer->partition));
-    unsigned intersecting = MAX(MAX(set->count - set->w, set->count - set->r) + 1U, voting);
+    struct tally blocking = tally_blocking(tally_of_list(set->count, MIN(set->r, set->w)));
+    unsigned intersecting = MAX(blocking.needed[0], voting);
 
     return MUTANT(rebuild_from_one_replica) ? 1 : MIN(available, intersecting);
 }

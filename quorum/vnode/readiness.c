@@ -5,6 +5,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/tally.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {
@@ -87,12 +88,13 @@ void readiness_on_live(struct readiness *readiness, uint16_t member)
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         const struct replica_list *list = &env->replicas[p];
         int returned = replica_index(env, (uint16_t)p, member);
-        unsigned live_before = 0;
+        uint32_t live_before = 0;
         for (int i = 0; i < list->count; i++) {
-            live_before +=
-                i == list->self || (i != returned && member_is_live(env, list->members[i]));
+            if (i == list->self || (i != returned && member_is_live(env, list->members[i]))) {
+                mask_add(&live_before, (unsigned)i);
+            }
         }
-        if (returned >= 0 && 2 * live_before <= list->count) {
+        if (returned >= 0 && !tally_is_majority(list->count, live_before)) {
             readiness_reset(readiness, (uint16_t)p,
                             readiness->vnodes->partitions[p].report_valid[returned]);
         }

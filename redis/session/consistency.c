@@ -1,5 +1,6 @@
 #include "redis/session/consistency.h"
 
+#include "quorum/record/tally.h"
 #include "redis/session/invocation.h"
 
 enum { TIMEOUT_MIN_MS = 10, TIMEOUT_MAX_MS = 60000 };
@@ -14,7 +15,7 @@ static uint32_t first_set(uint32_t preferred, uint32_t otherwise)
 unsigned consistency_requested_size(unsigned size, unsigned n)
 {
     if (size == REQUESTED_MAJORITY) {
-        return n / 2 + 1;
+        return tally_majority_size(n);
     }
     return size == REQUESTED_ALL ? n : size;
 }
@@ -72,7 +73,7 @@ unsigned consistency_quorum_size(const struct cluster_view *view,
     if (view->local_n == 0) {
         return MAX(size, MAX(view->r, view->w));
     }
-    return size == 0 ? view->local_n / 2 + 1 : MIN(size, view->local_n);
+    return size == 0 ? tally_majority_size(view->local_n) : MIN(size, view->local_n);
 }
 
 /* Apply the scope to `options`, which are otherwise complete. The R and W of a database or session

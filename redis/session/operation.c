@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "quorum/record/tally.h"
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
 #include "redis/session/guarantees.h"
@@ -70,7 +71,7 @@ static unsigned replicas_to_query(const struct call *call, const struct op *op)
         break;
     }
     /* Also overlap the writes of other clients, if that needs no more replicas than W. */
-    return op->w > n / 2 && !op->sloppy && !op->regional ? n + 1 - op->w : 0;
+    return op->w >= tally_majority_size(n) && !op->sloppy && !op->regional ? n + 1 - op->w : 0;
 }
 
 /* A repeated read counts as weak if the first attempt was weak. */
@@ -86,8 +87,8 @@ static struct observation observation_of(const struct call *call, const struct g
     bool has_value = !absent && (op->kind == OP_GET || op->kind == OP_INCREMENT);
     bool plain = only_reads ? result->plain : op->kind == OP_SET || op->kind == OP_DEL;
     /* A linearizable read has waited for W replicas, even if an older node does not report that. */
-    bool on_majority =
-        (result->held || (reads && !op->one_round)) && op->w > view->n / 2 && !op->regional;
+    bool on_majority = (result->held || (reads && !op->one_round)) &&
+                       op->w >= tally_majority_size(view->n) && !op->regional;
     bool weak = op->one_round || call->consistency.one_round;
 
     return (struct observation){
@@ -128,7 +129,7 @@ static void widen_read(const struct call *call, struct op *op, enum read_action 
                       : action == READ_HALF_AND_REPAIR ? MAX(op->r, half_of(n))
                                                        : n);
     if (action >= READ_HALF_AND_REPAIR) {
-        op->w = (uint8_t)MAX(op->w, n / 2 + 1);
+        op->w = (uint8_t)MAX(op->w, tally_majority_size(n));
         op->one_round = false;
     }
 }

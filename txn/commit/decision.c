@@ -30,6 +30,7 @@
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
 #include "quorum/record/message.h"
+#include "quorum/record/tally.h"
 #include "ring/membership/configuration.h"
 #include "txn/commit/voter.h"
 
@@ -526,9 +527,11 @@ static bool has_quorum(const struct txn_decision *decision, const struct attempt
 {
     for (unsigned i = 0; i < ARRAY_COUNT(group->sets); i++) {
         const struct attempt_set *set = &group->sets[i];
-        if (attempt_set_count(set, decision->flags, mask) < set->quorum &&
-            (attempt_set_count(set, decision->flags, mask | IS_ABSENT) < set->count ||
-             !has_no_successor(decision, group))) {
+        uint32_t voters = attempt_set_mask(set, decision->flags, mask);
+        uint32_t absent = attempt_set_mask(set, decision->flags, IS_ABSENT);
+        bool has_all_others = tally_is_met(tally_of_list(set->count, set->count), voters | absent);
+        if (!tally_is_met(tally_of_list(set->count, set->quorum), voters) &&
+            !(has_all_others && has_no_successor(decision, group))) {
             return false;
         }
     }
@@ -552,9 +555,9 @@ static bool is_chosen(const struct txn_decision *decision)
 {
     for (unsigned i = 0; i < decision->header.groups_count; i++) {
         const struct attempt_group *group = &groups_of(decision)[i];
-        unsigned count = attempt_set_count(&group->sets[0], decision->flags, HAS_ACKNOWLEDGED) +
-                         attempt_set_count(&group->sets[1], decision->flags, HAS_ACKNOWLEDGED);
-        if (count > 0 &&
+        uint32_t accepted = attempt_set_mask(&group->sets[0], decision->flags, HAS_ACKNOWLEDGED) |
+                            attempt_set_mask(&group->sets[1], decision->flags, HAS_ACKNOWLEDGED);
+        if (accepted != 0 &&
             (has_quorum(decision, group, HAS_ACKNOWLEDGED) || MUTANT(txn_accept_below_quorum))) {
             return true;
         }

@@ -1,6 +1,7 @@
 #include "redis/command/data/flush.h"
 
 #include "quorum/record/flush_record.h"
+#include "quorum/record/tally.h"
 #include "redis/command/data/fanout.h"
 #include "redis/command/data/key_scan.h"
 #include "redis/discovery/routing.h"
@@ -205,7 +206,7 @@ enum run run_flush(struct invocation *in)
      * every write that a majority holds. With a regional scope, the coordinator raises them
      * further, so that they include a majority of this region. */
     struct consistency_options *consistency = &in->call->consistency;
-    unsigned majority = view->n / 2 + 1;
+    unsigned majority = tally_majority_size(view->n);
     consistency->one_round = consistency->sloppy = false;
     if (database == KEY_DATABASE_ALL && in->consistency.scope == DATABASE_SCOPE_DEFAULT) {
         consistency->regional = consistency->regional || view->is_regional;

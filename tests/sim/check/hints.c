@@ -217,7 +217,7 @@ static bool is_durable(const struct sim *sim, const struct sim_hint *hint)
 }
 
 /* Return the nodes from which the key's partition is moving away, as far as any node knows. They
- * can serve as fallbacks without a hint (sloppy_quorum). */
+ * can serve as fallbacks without a hint (tally_sloppy). */
 static uint32_t outgoing_replicas(const struct sim *sim, const char *key)
 {
     uint32_t nodes = 0;

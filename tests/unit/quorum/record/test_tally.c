@@ -162,7 +162,37 @@ TEST(a_region_counts_in_each_set_in_which_it_has_replicas)
     }
 }
 
-UNIT_MAIN(a_region_counts_in_each_set_in_which_it_has_replicas,
+TEST(a_list_counts_only_its_own_positions)
+{
+    for (unsigned count = 1; count <= REPLICAS_MAX; count++) {
+        for (uint32_t mask = 0; mask < 2U << REPLICAS_MAX; mask++) {
+            unsigned got = size_of(mask % (1U << count));
+            ASSERT(tally_is_majority(count, mask) == (2 * got > count));
+            for (unsigned needed = 1; needed <= count + 1; needed++) {
+                ASSERT(tally_is_met(tally_of_list(count, needed), mask) == (got >= needed));
+            }
+        }
+    }
+    ck_assert(tally_is_met(tally_of_list(0, 2), 0));
+    ck_assert(!tally_is_majority(0, 1));
+}
+
+static void check_as_many(struct tally tally)
+{
+    for (uint32_t mask = 0; mask <= all_of(tally); mask++) {
+        struct tally as_many = tally_of_as_many(tally, mask | NOT_A_REPLICA);
+        ASSERT(tally_is_met(as_many, mask));
+        ASSERT(mask == 0 || !tally_is_met(as_many, mask & (mask - 1)));
+    }
+}
+
+TEST(a_quorum_of_as_many_replicas_has_none_to_spare)
+{
+    for_each_tally(check_as_many);
+}
+
+UNIT_MAIN(a_list_counts_only_its_own_positions, a_quorum_of_as_many_replicas_has_none_to_spare,
+          a_region_counts_in_each_set_in_which_it_has_replicas,
           a_quorum_is_needed_in_both_replica_sets, derived_quorums_apply_to_each_set,
           the_fewest_replicas_that_complete_the_quorum_are_chosen, the_start_breaks_ties,
           a_mask_follows_its_members_to_a_new_placement)
