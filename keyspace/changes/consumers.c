@@ -742,14 +742,14 @@ static void note_incomplete_poll(struct changes_request *request, const struct p
     const struct env *env = request->env;
 
     for (uint32_t i = 0; i < env->options.partitions_count && !poll->is_complete; i++) {
-        uint8_t needed = (uint8_t)(placement_authoritative_set(env, (uint16_t)i)->count / 2 + 1);
-        if (poll->partitions[i].replicas_count < needed) {
+        struct tally_count count = cursor_poll_count(env, (uint16_t)i, &poll->partitions[i]);
+        if (count.got < count.needed) {
             request->result.pending_count += !poll->partitions[i].is_due;
             note_failure(request, &(struct op_result){.outcome = OUTCOME_NO_QUORUM,
                                                       .slot = slot_partition_first(
                                                           i, env->options.partitions_count),
-                                                      .needed = needed,
-                                                      .got = poll->partitions[i].replicas_count});
+                                                      .needed = (uint8_t)count.needed,
+                                                      .got = (uint8_t)count.got});
         }
     }
 }

@@ -192,7 +192,10 @@ static void take(const struct env *env, struct poll *poll, uint16_t from,
 {
     for (uint32_t i = 0; i < response->examined_count; i++) {
         if (response->examined[i] < env->options.partitions_count) {
-            poll->partitions[response->examined[i]].replicas_count++;
+            struct polled_partition *polled = &poll->partitions[response->examined[i]];
+            if (polled->responders_count < ARRAY_COUNT(polled->responders)) {
+                polled->responders[polled->responders_count++] = from;
+            }
         }
     }
     for (uint32_t i = 0; i < response->due_count; i++) {
@@ -218,12 +221,27 @@ static void take(const struct env *env, struct poll *poll, uint16_t from,
     }
 }
 
+struct tally_count cursor_poll_count(const struct env *env, uint16_t partition,
+                                     const struct polled_partition *polled)
+{
+    uint32_t answered = 0;
+
+    for (unsigned i = 0; i < polled->responders_count; i++) {
+        int replica = replica_index(env, partition, polled->responders[i]);
+        if (replica >= 0) {
+            mask_add(&answered, (unsigned)replica);
+        }
+    }
+    return tally_count(tally_of_authoritative_majority(&env->replicas[partition]), answered,
+                       0 /* spare */);
+}
+
 /* Return the first partition in which no majority has answered, or -1. */
 static int find_incomplete(const struct env *env, const struct poll *poll)
 {
     for (uint32_t i = 0; i < env->options.partitions_count; i++) {
-        if (poll->partitions[i].replicas_count <=
-            placement_authoritative_set(env, (uint16_t)i)->count / 2) {
+        struct tally_count count = cursor_poll_count(env, (uint16_t)i, &poll->partitions[i]);
+        if (count.got < count.needed) {
             return (int)i;
         }
     }

@@ -7,19 +7,23 @@
 
 #include "base/callback.h"
 #include "quorum/record/changes_query.h"
+#include "quorum/record/tally.h"
 
+struct env;
 struct message;
 struct vnode_layer;
 
 /* What the replicas say of one consumer's cursor in one partition. */
 struct polled_partition {
-    uint8_t replicas_count; /* Those that have answered. */
-    bool is_locked;         /* A write may be in no log yet: a transaction's, or an orphan. */
-    bool is_due;            /* The cursor can move, and the following fields are valid. */
-    uint16_t member;        /* A replica that can move it. */
-    uint64_t sequence;      /* Of that replica's copy. */
-    uint64_t lag;           /* The writes that it lacks; UINT64_MAX: all keys. */
-    uint32_t due_replicas;  /* Bit i: replica i can move its copy. */
+    /* The members that have answered. They are not a mask, because the replicas can change. */
+    uint16_t responders[QUORUM_REPLICAS_MAX];
+    uint8_t responders_count;
+    bool is_locked;        /* A write may be in no log yet: a transaction's, or an orphan. */
+    bool is_due;           /* The cursor can move, and the following fields are valid. */
+    uint16_t member;       /* A replica that can move it. */
+    uint64_t sequence;     /* Of that replica's copy. */
+    uint64_t lag;          /* The writes that it lacks; UINT64_MAX: all keys. */
+    uint32_t due_replicas; /* Bit i: replica i can move its copy. */
 };
 
 /* Everything is borrowed for the duration of the callback. */
@@ -43,3 +47,7 @@ void cursor_poll_on_request(struct vnode_layer *layer, uint16_t from,
                             const struct message *message);
 /* Free the polls in flight without a callback. */
 void cursor_polls_release(struct vnode_layer *layer);
+/* Return how many of a partition's replicas have answered a poll, and how many are a majority. A
+ * member whose configuration differs may have answered without being such a replica. */
+struct tally_count cursor_poll_count(const struct env *env, uint16_t partition,
+                                     const struct polled_partition *polled);

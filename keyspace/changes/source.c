@@ -566,12 +566,15 @@ static bool majority_has_flushes(const struct changes_response *response)
     const struct replica_list *replicas = &env->replicas[response->partition];
 
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
-        unsigned count = 1;
+        uint32_t holders = 0;
         for (int replica = 0; replica < replicas->count; replica++) {
-            count += replica != replicas->self && vnode->report_valid[replica] &&
-                     dotset_has(&vnode->reports[replica], vnode->range_tombstones[i].dot);
+            if (replica == replicas->self ||
+                (vnode->report_valid[replica] &&
+                 dotset_has(&vnode->reports[replica], vnode->range_tombstones[i].dot))) {
+                mask_add(&holders, (unsigned)replica);
+            }
         }
-        if (count <= placement_authoritative_set(env, response->partition)->count / 2U) {
+        if (!tally_is_met(tally_of_authoritative_majority(replicas), holders)) {
             return false;
         }
     }

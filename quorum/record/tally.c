@@ -28,6 +28,11 @@ struct tally tally_of_majority(struct tally tally)
     return tally;
 }
 
+struct tally tally_of_authoritative_majority(const struct replica_list *list)
+{
+    return tally_of_majority((struct tally){.sets = {list->old != 0 ? list->old : list->new}});
+}
+
 struct tally tally_blocking(struct tally tally)
 {
     for (unsigned i = 0; i < 2; i++) {

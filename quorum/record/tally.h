@@ -77,6 +77,9 @@ static inline struct tally tally_of_r_and_w(const struct replica_list *list,
     return tally_max(tally_of_w(list, sets), (struct tally){.needed = {sets->new.r, sets->old.r}});
 }
 
+/* Return the quorum of a majority of the set that holds all acknowledged writes. A replica that is
+ * joining does not count. */
+struct tally tally_of_authoritative_majority(const struct replica_list *list);
 /* Return the quorum of `count` replicas in each set of `tally`, or of all in a smaller set. */
 struct tally tally_of_count(struct tally tally, unsigned count);
 /* Return the quorum of as many replicas in each set of `tally` as `mask` has there. */
