@@ -1,4 +1,4 @@
-/* base/json.h - writes and reads JSON (RFC 8259) in compact form.
+/* base/json.h - writes JSON (RFC 8259) in compact form.
  *
  * A writing function appends one value, with a comma before it if one is needed. `name` is the name
  * of the value within an object, and NULL within an array or at the top level. The buffer must be
@@ -38,19 +38,3 @@ void json_put_double(struct buf *out, const char *name, double value, int decima
 void json_put_bool(struct buf *out, const char *name, bool value);
 /* Append a value that is already JSON. */
 void json_put_raw(struct buf *out, const char *name, struct bytes json);
-
-/* The functions below read the compact form. They accept any bytes, and do not validate them. A
- * value is the part of the input that has its JSON text. */
-
-/* Move the next value of an array from `*rest`, which is at first the whole array, to `*value`. An
- * object yields its names and values in turn. Return false at the end, or if the text is cut. */
-MUST_CHECK bool json_next(struct bytes *rest, struct bytes *value);
-/* Return the value of `name` in `object`, or no bytes. Nested objects are not searched. */
-struct bytes json_get(struct bytes object, const char *name);
-/* Return whether that value is `true`. */
-bool json_get_bool(struct bytes object, const char *name);
-/* Return that value, or `otherwise` if it is no integer. */
-int64_t json_get_i64(struct bytes object, const char *name, int64_t otherwise);
-/* Copy that value to `out`, cut to `size` > 0 bytes with the NUL, and return `out`. The copy is
- * empty if the value is no string, and has '?' for each \u escape. */
-const char *json_get_text(struct bytes object, const char *name, char *out, size_t size);

@@ -1,8 +1,8 @@
 #include "cli/bug_report.h"
 
-#include "base/json.h"
 #include "cli/bug_report/archive.h"
 #include "cli/bug_report/parts.h"
+#include "client/fields.h"
 #include "client/target.h"
 #include "config/parse.h"
 #include "ring/membership/configuration.h"
@@ -106,7 +106,7 @@ static void note_missing(struct report *report, const struct cluster_member *nod
 }
 
 /* Add the members in `status` that are new, and the addresses that were unknown. */
-static void learn_members(struct report *report, struct bytes status)
+static void learn_members(struct report *report, const json_t *status)
 {
     struct cluster_client list = {0};
 
@@ -125,7 +125,7 @@ static void learn_members(struct report *report, struct bytes status)
 }
 
 /* Add the files of the node that has answered, whose name is in visit->node. */
-static void add_files(struct report *report, const struct visit *visit)
+static void add_files(struct report *report, const struct visit *visit, const char *version)
 {
     const struct cluster_member *node = &visit->node;
     char text[ARCHIVE_NAME_SIZE];
@@ -137,9 +137,8 @@ static void add_files(struct report *report, const struct visit *visit)
         return;
     }
     (void)cluster_client_add(&report->collected, node->name, node->host, node->port);
-    (void)json_get_text(buf_bytes(&visit->files[PART_STATUS_JSON]), "version", text, sizeof(text));
     buf_printf(&report->summary, "%s at %s:%d: version %s\n", node->name, node->host, node->port,
-               text);
+               version);
     for (unsigned i = 0; i < PARTS_COUNT; i++) {
         if (has_file(visit, i)) {
             snprintf(text, sizeof(text), "bug-report/node-%s/%s", node->name, PARTS[i].file);
@@ -156,28 +155,28 @@ static void finish_visit(struct report *report, struct visit *visit)
 {
     static const struct problem STRANGER = {"another node answers at this address",
                                             "another node answers at this address"};
-    const struct bytes status = buf_bytes(&visit->files[PART_STATUS_JSON]);
     struct cluster_member *node = &visit->node;
     bool is_given = node->name[0] == '\0';
-    char name[sizeof(node->name)];
 
     if (!has_file(visit, PART_STATUS_JSON)) {
         note_missing(report, node, "not collected", &visit->problems[PART_STATUS_JSON]);
         return;
     }
-    (void)json_get_text(status, "node", name, sizeof(name));
+    json_t *status = fields_parse(buf_bytes(&visit->files[PART_STATUS_JSON]));
+    const char *name = fields_text(status, "node");
     if (!parse_is_name(name, CONFIGURATION_NAME_CHARACTERS) ||
         (!is_given && strcmp(name, node->name) != 0)) {
         note_missing(report, node, "not collected", &STRANGER);
-        return;
+    } else {
+        if (is_given) {
+            snprintf(node->name, sizeof(node->name), "%s", name);
+            learn_members(report, status);
+        }
+        if (cluster_client_find(&report->collected, node->name) == NULL) {
+            add_files(report, visit, fields_text(status, "version"));
+        }
     }
-    if (is_given) {
-        memcpy(node->name, name, sizeof(name));
-        learn_members(report, status);
-    }
-    if (cluster_client_find(&report->collected, name) == NULL) {
-        add_files(report, visit);
-    }
+    json_decref(status);
 }
 
 /* --- All nodes -------------------------------------------------------------------------------- */

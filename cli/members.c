@@ -1,8 +1,8 @@
 #include "cli/members.h"
 
-#include "base/json.h"
 #include "cli/undo_flush.h"
 #include "client/clock.h"
+#include "client/fields.h"
 #include "client/redis_client.h"
 #include "client/retry.h"
 #include "client/target.h"
@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { OPERANDS_MAX = 256, POLL_MS = 100, STALL_S = 10, TEXT_SIZE = 4096 };
+enum { OPERANDS_MAX = 256, POLL_MS = 100, STALL_S = 10 };
 
 static const char PARTITIONS[] = "partitions left to hand off";
 static const char COPIES[] = "partition copies left to make";
@@ -88,7 +88,7 @@ static bool parse(struct request *request, int count, char **arguments)
 
 struct progress {
     struct redis_client *redis;
-    redisReply *status; /* The last one of read_status, or NULL. */
+    json_t *status; /* The last one of read_status, or NULL. */
     long long left;
     uint64_t printed_ms;
     bool paused, waits;
@@ -96,22 +96,22 @@ struct progress {
 
 /* Return the node's reply to RF.STATUS JSON, which is valid until the next call. After a failure it
  * has no fields. */
-static struct bytes read_status(struct progress *progress)
+static const json_t *read_status(struct progress *progress)
 {
-    freeReplyObject(progress->status);
-    progress->status = redis_client_command(progress->redis, "RF.STATUS JSON");
-    return redis_reply_bytes(progress->status);
+    json_decref(progress->status);
+    progress->status = fields_ask_status(progress->redis);
+    return progress->status;
 }
 
 /* Print the alerts of the space-separated `kinds`. Return whether there were any. */
-static bool print_alerts(struct bytes status, const char *kinds)
+static bool print_alerts(const json_t *status, const char *kinds)
 {
-    char text[TEXT_SIZE];
+    const json_t *alerts = json_object_get(status, "alerts");
     bool found = false;
 
-    for (struct bytes rest = json_get(status, "alerts"), alert; json_next(&rest, &alert);) {
-        if (command_has_word(kinds, bytes_of(json_get_text(alert, "kind", text, sizeof(text))))) {
-            puts(json_get_text(alert, "text", text, sizeof(text)));
+    for (size_t i = 0; i < json_array_size(alerts); i++) {
+        if (command_has_word(kinds, bytes_of(fields_text(json_array_get(alerts, i), "kind")))) {
+            puts(fields_text(json_array_get(alerts, i), "text"));
             found = true;
         }
     }
@@ -130,21 +130,20 @@ static void print_progress(const struct request *request, struct progress *progr
     progress->left = left;
     progress->paused = false;
     /* A large partition takes long, so an unchanged count alone does not mean a stall. */
-    const struct bytes status = read_status(progress);
-    long long seconds = json_get_i64(status, "copies_eta_s", -1);
-    bool is_moving = json_get_i64(status, "copies_left", 0) > 0 ||
-                     json_get_i64(status, "partitions_moving", 0) > 0;
+    const json_t *status = read_status(progress);
+    long long seconds = fields_integer(status, "copies_eta_s", -1);
+    bool is_moving = fields_integer(status, "copies_left", 0) > 0 ||
+                     fields_integer(status, "partitions_moving", 0) > 0;
     printf("%lld %s", left, request->subcommand->left);
     if (is_moving && seconds >= 0) {
         printf(", about %lld s\n", MAX(seconds, 1LL));
     } else if (is_same) {
-        char text[TEXT_SIZE];
         printf("; no progress for %d s\n", STALL_S);
         bool has_alerts = print_alerts(status, "handoff_blocked handoff_stuck");
-        if (request->subcommand->left == MEMBERS && json_get(status, "upgrade").size > 0) {
-            puts(json_get_text(status, "upgrade", text, sizeof(text)));
-        } else if (json_get_text(status, "handoff_waits", text, sizeof(text))[0] != '\0') {
-            puts(text);
+        if (request->subcommand->left == MEMBERS && fields_text(status, "upgrade")[0] != '\0') {
+            puts(fields_text(status, "upgrade"));
+        } else if (fields_text(status, "handoff_waits")[0] != '\0') {
+            puts(fields_text(status, "handoff_waits"));
         } else if (!has_alerts) {
             printf("`ringfort status` may show why\n");
         }
@@ -179,10 +178,9 @@ static void print_waiting(const redisReply *reply, struct progress *progress)
 
 /* The reply of an older node can mislead. Such a node takes an option that it does not know for a
  * malformed argument, and regards an upgrade as finalized before any node has been restarted. */
-static void print_other_version(const struct request *request, struct bytes status)
+static void print_other_version(const struct request *request, const json_t *status)
 {
-    char text[64];
-    const char *version = json_get_text(status, "version", text, sizeof(text));
+    const char *version = fields_text(status, "version");
     const char *advice = request->subcommand->left == MEMBERS
                              ? "if it has yet to be upgraded, restart all nodes with the new "
                                "version, one at a time, and run this command again"
@@ -195,6 +193,17 @@ static void print_other_version(const struct request *request, struct bytes stat
                            "; %s",
                            version, advice);
     }
+}
+
+/* Return whether `status` lists members, none of which has this name. */
+static bool lacks_member(const json_t *status, const char *name)
+{
+    struct cluster_client list = {0};
+
+    cluster_client_add_status(&list, status);
+    bool lacks = list.count > 0 && cluster_client_find(&list, name) == NULL;
+    cluster_client_release(&list);
+    return lacks;
 }
 
 /* Return the exit status, or -1 to poll again. */
@@ -231,12 +240,11 @@ static int on_reply(const struct request *request, const redisReply *reply,
         }
         printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->subcommand->done);
         if (request->subcommand->left == MEMBERS) { /* Perhaps no node has been restarted. */
-            const struct bytes status = read_status(progress);
-            struct bytes level = json_get(status, "feature_level");
-            if (level.size == 0) {
-                level = BYTES_LITERAL("unknown");
+            const json_t *status = read_status(progress);
+            long long level = fields_integer(status, "feature_level", -1);
+            if (level >= 0) {
+                printf("the cluster has feature level %lld\n", level);
             }
-            printf("the cluster has feature level %.*s\n", (int)level.size, level.data);
             print_other_version(request, status);
         }
         if (request->subcommand->left == COPIES || request->force) {
@@ -244,8 +252,8 @@ static int on_reply(const struct request *request, const redisReply *reply,
         }
         return 0;
     }
-    if (request->except != NULL && reply->str != NULL &&
-        strstr(reply->str, "no member has this name") != NULL) {
+    if (request->except != NULL && redis_reply_has_code(reply, "ERR") &&
+        lacks_member(read_status(progress), request->args[1])) {
         printf("%s is not a member\n", request->args[1]);
         return 0;
     }
@@ -276,7 +284,7 @@ static int poll_change(struct request *request, struct redis_client *redis, bool
         status = on_reply(request, reply, &progress);
         agreed = status < 0 && !redis_client_is_retryable(reply);
         freeReplyObject(reply);
-        freeReplyObject(progress.status);
+        json_decref(progress.status);
         progress.status = NULL;
         /* From now on only observe the change. Repeating the request could undo a concurrent
          * change, such as a cancel. */
@@ -333,9 +341,9 @@ static int check_remaining(const struct request *request, struct redis_client *r
         *(leaves ? &leaving : &remaining) += host_is_first(cluster.members[m].name);
     }
     cluster_client_release(&cluster);
-    redisReply *reply = redis_client_command(redis, "RF.STATUS JSON");
-    unsigned long n = (unsigned long)json_get_i64(redis_reply_bytes(reply), "n", 0);
-    freeReplyObject(reply);
+    json_t *status = fields_ask_status(redis);
+    unsigned long n = (unsigned long)fields_integer(status, "n", 0);
+    json_decref(status);
     if (leaving == 0 || remaining >= n) {
         return 0;
     }

@@ -1,6 +1,6 @@
 #include "cli/status.h"
 
-#include "base/json.h"
+#include "client/fields.h"
 #include "client/redis_client.h"
 #include "client/retry.h"
 #include "client/target.h"
@@ -10,12 +10,14 @@
 #include <string.h>
 
 enum { POLL_MS = 100, EXIT_NOT_READY = 3 };
+enum { CHECK_TRAFFIC, CHECK_RESTART };
 
 /* A rolling upgrade runs this subcommand against other releases, so the fields of RF.STATUS JSON
  * that this file reads must not change. */
 static const struct check {
     const char *name, *field;
-} CHECKS[] = {{"traffic", "accepts_traffic"}, {"restart", "safe_to_restart"}};
+} CHECKS[] = {[CHECK_TRAFFIC] = {"traffic", "accepts_traffic"},
+              [CHECK_RESTART] = {"restart", "safe_to_restart"}};
 
 struct status {
     const char *command;
@@ -52,22 +54,13 @@ static bool print_reply(const struct status *status, struct redis_client *redis,
 
 /* Whether a reply to RF.STATUS JSON passes --check. Without that option, the node must be ready and
  * every partition must have a quorum. */
-static bool is_healthy(const struct status *status, struct bytes json)
+static bool is_healthy(const struct status *status, const json_t *json)
 {
     if (status->check != NULL) {
-        return json_get_bool(json, status->check->field);
+        return fields_is_true(json, status->check->field);
     }
-    return json_get_bool(json, "ready") && json_get_i64(json, "partitions_without_quorum", -1) == 0;
-}
-
-/* Whether waiting cannot make --check restart pass. Only the words of the reason tell that. */
-static bool needs_outage(const struct status *status, struct bytes json)
-{
-    char reason[256];
-
-    (void)json_get_text(json, "not_safe_to_restart", reason, sizeof(reason));
-    return status->check != NULL && strcmp(status->check->name, "restart") == 0 &&
-           strstr(reason, "without this host: plan an outage") != NULL;
+    return fields_is_true(json, "ready") &&
+           fields_integer(json, "partitions_without_quorum", -1) == 0;
 }
 
 /* Query the node once and return the exit status. With `may_retry`, print nothing and return -1 if
@@ -91,10 +84,13 @@ static int query_once(const struct status *status, bool may_retry)
     }
     redisReply *reply = redis_client_read_reply(redis);
     redisReply *second = needs_both ? redis_client_read_reply(redis) : NULL;
-    const struct bytes json = redis_reply_bytes(needs_both ? second : reply);
+    json_t *json = fields_parse(redis_reply_bytes(needs_both ? second : reply));
     bool not_ready = status->checks_health && reply != NULL && reply->type == REDIS_REPLY_STRING &&
                      !is_healthy(status, json);
-    bool is_lasting = not_ready && needs_outage(status, json);
+    /* A node of 2.3 lacks this field, so the wait for it takes its whole time. */
+    bool is_lasting = not_ready && status->check == &CHECKS[CHECK_RESTART] &&
+                      fields_is_true(json, "restart_needs_outage");
+    json_decref(json);
     freeReplyObject(second);
     int exit_status = -1;
     if (!may_retry || is_lasting || (reply != NULL && !not_ready)) {

@@ -1,7 +1,7 @@
 #include "client/cluster_client.h"
 
-#include "base/json.h"
 #include "client/clock.h"
+#include "client/fields.h"
 #include "config/address.h"
 
 #include <hiredis/hiredis.h>
@@ -61,16 +61,16 @@ bool cluster_client_add_nodes(struct cluster_client *cluster, const char *nodes,
     return false;
 }
 
-void cluster_client_add_status(struct cluster_client *cluster, struct bytes json)
+void cluster_client_add_status(struct cluster_client *cluster, const json_t *status)
 {
-    char name[sizeof(cluster->members->name)], address[OPTIONS_TEXT_MAX];
+    const json_t *members = json_object_get(status, "members");
 
-    for (struct bytes rest = json_get(json, "members"), entry; json_next(&rest, &entry);) {
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *entry = json_array_get(members, i);
         struct cluster_member *member =
-            add_address(cluster, json_get_text(entry, "name", name, sizeof(name)),
-                        json_get_text(entry, "client", address, sizeof(address)));
-        member->is_self = json_get_bool(entry, "self");
-        member->is_router = json_get_i64(entry, "weight", 1) == 0;
+            add_address(cluster, fields_text(entry, "name"), fields_text(entry, "client"));
+        member->is_self = fields_is_true(entry, "self");
+        member->is_router = fields_integer(entry, "weight", 1) == 0;
     }
 }
 
@@ -78,10 +78,6 @@ bool cluster_client_add_reply(struct cluster_client *cluster, const redisReply *
 {
     enum { NAME, HOST, PORT, IS_SELF, FIELDS_COUNT };
 
-    if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
-        cluster_client_add_status(cluster, redis_reply_bytes(reply));
-        return true;
-    }
     for (size_t i = 0; reply != NULL && i < reply->elements; i++) {
         redisReply *const *fields = reply->element[i]->element;
         if (reply->element[i]->elements < FIELDS_COUNT || fields[NAME]->str == NULL ||
@@ -156,9 +152,8 @@ redisReply *cluster_client_check(struct cluster_client *cluster, struct cluster_
         return reply;
     }
     cluster_member_exclude(member, redis_reply_problem(reply, member->client));
-    cluster->is_refused |= redis_client_was_refused(member->client) ||
-                           redis_reply_has_code(reply, "NOPERM NOAUTH") ||
-                           strncmp(member->problem, "ERR unknown", strlen("ERR unknown")) == 0;
+    cluster->is_refused |=
+        redis_client_was_refused(member->client) || redis_reply_has_code(reply, "NOPERM NOAUTH");
     if (reply == NULL) {
         cluster_member_disconnect(member);
     }
@@ -250,6 +245,8 @@ unsigned cluster_client_probe(struct cluster_client *cluster, unsigned first, in
         struct cluster_client list = {0};
         redisReply *reply = contacts[i].list;
         if (cluster->members[i].client != NULL) {
+            cluster->is_refused |= /* The server is no node. */
+                redis_reply_has_code(reply, "ERR") && !redis_error_is(reply->str, REDIS_ERROR_FULL);
             reply = cluster_client_check(cluster, &cluster->members[i], reply, REDIS_REPLY_ARRAY);
         }
         if (!cluster->is_fixed && cluster_client_add_reply(&list, reply)) {

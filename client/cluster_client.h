@@ -6,6 +6,8 @@
 
 #include "client/redis_client.h"
 
+struct json_t;
+
 struct cluster_member {
     char name[64], host[256];
     int port;                    /* 0 if the address is unknown. */
@@ -36,9 +38,9 @@ struct cluster_member *cluster_client_add(struct cluster_client *cluster, const 
  * an error about the --nodes of `subcommand`. */
 MUST_CHECK bool cluster_client_add_nodes(struct cluster_client *cluster, const char *nodes,
                                          const char *subcommand);
-/* Add the members in `json`, the text of a reply to RF.STATUS JSON. */
-void cluster_client_add_status(struct cluster_client *cluster, struct bytes json);
-/* Add the members in a reply to RF.SNAPSHOT MEMBERS or RF.STATUS JSON. Return false if the reply is
+/* Add the members in a parsed reply to RF.STATUS JSON (client/fields.h). */
+void cluster_client_add_status(struct cluster_client *cluster, const struct json_t *status);
+/* Add the members in a reply to RF.SNAPSHOT MEMBERS. Return false if the reply is
  * NULL, an error or a malformed array, of which some members may have been added. */
 bool cluster_client_add_reply(struct cluster_client *cluster, const struct redisReply *reply);
 /* Return the first member with this name, or NULL. */

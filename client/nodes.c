@@ -1,9 +1,9 @@
 /* client/nodes.c - the nodes of the cluster that a loader writes to, and their health. */
 #include "client/nodes.h"
 
-#include "base/json.h"
 #include "client/clock.h"
 #include "client/cluster_client.h"
+#include "client/fields.h"
 #include "config/parse.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"
@@ -24,12 +24,12 @@ enum {
 
 /* Add all members but the answering node, whose address is known, and the routers, which often
  * listen only on their own machines. */
-static void add_members(struct nodes *nodes, const redisReply *status)
+static void add_members(struct nodes *nodes, const json_t *status)
 {
     const struct nodes_entry *first = &nodes->entries[0];
     struct cluster_client list = {0};
 
-    (void)cluster_client_add_reply(&list, status);
+    cluster_client_add_status(&list, status);
     for (unsigned i = 0; i < list.count && nodes->count < NODES_COUNT_MAX; i++) {
         const struct cluster_member *member = &list.members[i];
         bool is_first = member->port == first->port && strcmp(member->host, first->host) == 0;
@@ -113,18 +113,20 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
     if (reply == NULL) {
         nodes_fail(nodes, 0, redis_client_error(client));
     } else if (reply->type == REDIS_REPLY_STRING) {
-        const struct bytes json = redis_reply_bytes(reply);
-        add_members(nodes, reply);
-        (void)json_get_text(json, "cluster_id", nodes->data_id, NODES_ID_SIZE);
-        nodes->replicas_count = (unsigned)json_get_i64(json, "n", 0);
-        nodes->feature_level = (unsigned)json_get_i64(json, "feature_level", 0);
-    } else if (reply->type != REDIS_REPLY_ERROR || strstr(reply->str, "unknown command") != NULL) {
+        json_t *status = fields_parse(redis_reply_bytes(reply));
+        add_members(nodes, status);
+        snprintf(nodes->data_id, NODES_ID_SIZE, "%s", fields_text(status, "cluster_id"));
+        nodes->replicas_count = (unsigned)fields_integer(status, "n", 0);
+        nodes->feature_level = (unsigned)fields_integer(status, "feature_level", 0);
+        json_decref(status);
+    } else if (!redis_reply_is_from_node(reply)) {
         nodes->is_redis = true;
         read_run_id(client, nodes->data_id);
     } else if (!redis_reply_has_code(reply, "NOPERM") && !redis_client_is_retryable(reply)) {
         nodes_fail(nodes, 0, reply->str);
     }
     nodes->value_size_max = read_option(client, "max-value-bytes", VALUE_SIZE_MAX);
+    nodes->txn_time_max_ms = read_option(client, "txn-max-time-ms", 0);
     nodes->quorum_databases = read_quorum_databases(client);
     nodes->collection_size_max = read_option(client, "quorum-collection-max-bytes", SIZE_MAX);
     uint64_t partitions = read_option(client, "partitions", SLOTS_COUNT);
@@ -139,15 +141,15 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
 
 unsigned nodes_refresh(struct nodes *nodes, unsigned index, struct redis_client *client)
 {
-    redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
+    json_t *status = fields_ask_status(client);
 
-    if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
+    if (status != NULL) {
         nodes->entries[1] = nodes->entries[index];
         index = MIN(index, 1U);
         nodes->count = index + 1;
-        add_members(nodes, reply);
+        add_members(nodes, status);
     }
-    freeReplyObject(reply);
+    json_decref(status);
     return index;
 }
 
@@ -193,11 +195,10 @@ static bool is_same_cluster(const struct nodes *nodes, struct redis_client *clie
     if (nodes->is_redis || nodes->data_id[strspn(nodes->data_id, "0")] == '\0') {
         return true; /* The id cannot be read, or the cluster had none yet. */
     }
-    redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
-    char id[NODES_ID_SIZE];
-    (void)json_get_text(redis_reply_bytes(reply), "cluster_id", id, sizeof(id));
-    freeReplyObject(reply);
-    return strcmp(id, nodes->data_id) == 0;
+    json_t *status = fields_ask_status(client);
+    bool is_same = strcmp(fields_text(status, "cluster_id"), nodes->data_id) == 0;
+    json_decref(status);
+    return is_same;
 }
 
 static bool has_restarted(const struct nodes *nodes, struct redis_client *client)

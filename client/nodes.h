@@ -26,6 +26,7 @@ struct nodes {
     char data_id[NODES_ID_SIZE];
     bool is_redis;
     unsigned replicas_count;      /* The cluster's N; 0 if that is unknown. */
+    uint64_t txn_time_max_ms;     /* 0 if the user may not read it. */
     unsigned feature_level;       /* The cluster's; UINT_MAX if that is unknown. */
     size_t value_size_max;        /* The cluster's max-value-bytes. */
     size_t argument_size_max;     /* The longest argument that the nodes accept. */

@@ -1,6 +1,6 @@
 #include "client/redis_client.h"
 
-#include "base/json.h"
+#include "client/fields.h"
 #include "config/options.h"
 #include "node/tls/session.h"
 #include "redis/resp/spec.h"
@@ -8,6 +8,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <hiredis/hiredis.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
@@ -303,7 +304,7 @@ static void introduce(struct redis_client *client)
     redisReply *reply = redis_client_command(client, "HELLO 2 SETNAME " LOGIN_OPERATOR_NAME);
 
     if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
-        strcmp(reply->str, LOGIN_FULL_ERROR) == 0) {
+        redis_error_is(reply->str, REDIS_ERROR_FULL)) {
         client->was_refused = true;
         (void)fail(client, "the login was refused: ", reply->str);
     }
@@ -313,9 +314,10 @@ static void introduce(struct redis_client *client)
 static void check_cluster(struct redis_client *client, const char *expected)
 {
     redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
-    char name[OPTIONS_TEXT_MAX], text[256];
+    json_t *status = fields_parse(redis_reply_bytes(reply));
+    const char *name = fields_text(status, "cluster");
+    char text[256];
 
-    (void)json_get_text(redis_reply_bytes(reply), "cluster", name, sizeof(name));
     if (name[0] == '\0') {
         snprintf(text, sizeof(text), "%.150s", redis_reply_problem(reply, client));
         (void)fail(client, "--cluster needs a reply to RF.STATUS, but got: ", text);
@@ -325,6 +327,7 @@ static void check_cluster(struct redis_client *client, const char *expected)
     }
     client->is_in_other_cluster = client->error[0] != '\0' && !redis_client_is_retryable(reply);
     client->was_refused |= client->is_in_other_cluster;
+    json_decref(status);
     freeReplyObject(reply);
 }
 
@@ -563,6 +566,25 @@ bool redis_error_has_code(const char *error, const char *codes)
         error += sizeof(ABORTED) - 1;
     }
     return command_has_word(codes, (struct bytes){(const uint8_t *)error, strcspn(error, " ")});
+}
+
+bool redis_error_is(const char *error, enum redis_error kind)
+{
+    static const char *const PATTERNS[] = {
+        [REDIS_ERROR_FULL] = LOGIN_FULL_ERROR,
+        [REDIS_ERROR_LONG_BEFORE_LOGIN] = "ERR Protocol error: unauthenticated multibulk length",
+        [REDIS_ERROR_NO_KEY] = "ERR no such key",
+        [REDIS_ERROR_NO_LIBRARY] = "ERR Library not found",
+        [REDIS_ERROR_LIBRARY_EXISTS] = "ERR Library '*' already exists"};
+
+    return fnmatch(PATTERNS[kind], error, 0) == 0;
+}
+
+bool redis_reply_is_from_node(const redisReply *status)
+{
+    return status->type == REDIS_REPLY_STRING ||
+           (status->type == REDIS_REPLY_ERROR && (!redis_reply_has_code(status, "ERR") ||
+                                                  redis_error_is(status->str, REDIS_ERROR_FULL)));
 }
 
 bool redis_error_is_temporary(const char *error)

@@ -100,6 +100,19 @@ bool redis_reply_has_code(const struct redisReply *reply, const char *codes);
 /* Return whether the code of an error, or of the error that EXEC quotes, is among the
  * space-separated `codes`. */
 bool redis_error_has_code(const char *error, const char *codes);
+/* The errors to which Redis gives no code. Their texts are part of its protocol, so Ringfort cannot
+ * change them either. Nothing else may be recognized by its words. */
+enum redis_error {
+    REDIS_ERROR_FULL,              /* The server has max-clients connections. */
+    REDIS_ERROR_LONG_BEFORE_LOGIN, /* So many arguments are read only after a login. */
+    REDIS_ERROR_NO_KEY,
+    REDIS_ERROR_NO_LIBRARY,
+    REDIS_ERROR_LIBRARY_EXISTS,
+};
+/* Return whether the whole of `error` is that one. */
+bool redis_error_is(const char *error, enum redis_error kind);
+/* Return whether a reply to RF.STATUS can be that of a Ringfort node. Redis answers with -ERR. */
+bool redis_reply_is_from_node(const struct redisReply *status);
 /* Return whether the same command may succeed later. After -UNCERTAIN it may have had an effect. */
 bool redis_error_is_temporary(const char *error);
 /* Return whether a membership command should be repeated after this reply: NULL, nil (the members

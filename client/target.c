@@ -80,15 +80,15 @@ bool target_next_host(const struct target *target, const char **rest, char host[
     return true;
 }
 
-/* Return whether the target's node can take a command. Any reply to PING shows that, except the one
- * with which a full node closes the connection. Unless `is_quiet`, print the reason if not. */
+/* Return whether the target's node can take a command. Any reply to PING shows that, except the
+ * -ERR with which a full node closes the connection. Unless `is_quiet`, print the reason if not. */
 static bool can_take_commands(const struct target *target, bool is_quiet)
 {
     struct redis_client *client =
         redis_client_connect(target->host, target->port, &target->options);
     redisReply *reply = redis_client_command(client, "PING");
     const char *problem = redis_reply_problem(reply, client);
-    bool can = reply != NULL && strstr(problem, "max number of clients") == NULL;
+    bool can = reply != NULL && !redis_reply_has_code(reply, "ERR");
 
     if (!can && !is_quiet) {
         (void)flags_refuse(target->subcommand, "skipping %s:%d: %s", target->host, target->port,

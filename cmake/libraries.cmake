@@ -10,7 +10,7 @@ pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
 pkg_check_modules(INIH REQUIRED IMPORTED_TARGET inih)
 pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-bitop)
 pkg_check_modules(CHECK REQUIRED IMPORTED_TARGET check)
-pkg_check_modules(JANSSON IMPORTED_TARGET jansson) # Optional: only one test needs it.
+pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
 find_path(MSGPACK_INCLUDE msgpack.h REQUIRED)
 find_library(MSGPACK_LIBRARY NAMES msgpackc msgpack-c REQUIRED)
 find_library(ZSTD_LIBRARY NAMES libzstd.a zstd REQUIRED)

@@ -27,6 +27,11 @@ function(python_test name script)
   add_test(NAME ${name} COMMAND ${PYTHON} -B -m ${module} ${ARGN} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
 endfunction()
 
+# Add a test that fails, in place of one that cannot be built without `package`. The program itself does not need that.
+function(test_lacks name package)
+  add_test(NAME ${name} COMMAND sh -c "echo '${name} needs ${package}: install it, and run cmake again'; exit 1")
+endfunction()
+
 # tests/unit mirrors the source tree. Each test_NAME.c is one program; names are unique. It links the
 # library of its folder, and the whole node only if it includes a test library or a higher folder.
 file(GLOB_RECURSE TESTLIB_FILES CONFIGURE_DEPENDS tests/lib/*.c)
@@ -48,10 +53,6 @@ function(unit_test file)
     set(libraries rf_ring_membership) # Tests of the lower folders build configurations too.
   endif()
   if(name MATCHES "^test_(model|convergent)_replay$")
-    if(NOT JANSSON_FOUND)
-      message(STATUS "Without libjansson there is no ${name}: ./dev deps")
-      return()
-    endif()
     list(APPEND libraries PkgConfig::JANSSON)
   endif()
   # test_place places 100,000 clusters, to which sanitizers would add half a minute.
@@ -77,9 +78,7 @@ foreach(file ${UNIT_FILES})
 endforeach()
 set_tests_properties(test_clients test_dispatch test_place test_rocks test_rocks_compaction PROPERTIES COST 10)
 set_tests_properties(test_place test_rocks_compaction PROPERTIES LABELS not_short)
-if(TEST test_model_replay)
-  set_tests_properties(test_model_replay PROPERTIES COST 20)
-endif()
+set_tests_properties(test_model_replay PROPERTIES COST 20)
 
 # The models are stand-alone scripts. model(NAME [RUNS [SEED]]) adds two tests of model/NAME.py: NAME checks the
 # protocol, and NAME_mutants checks that the model can fail. An exhaustive model takes no arguments.

@@ -48,6 +48,7 @@ LIBRARIES = (
     (r"lua[a-z-]*\.h|lauxlib\.h", ("redis/script/",)),
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
     (r"zstd\.h", ("cli/backup/frame.c",)),
+    (r"jansson\.h", ("client/fields.h",)),
     (r"zlib\.h", ("cli/bug_report/archive.c",)),
     (r"xxhash\.h|openssl/", ("base/base64.c", "base/hash.c", "node/http/", "node/tls/")),
     (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/http/", "node/io/", "client/", "cli/")),

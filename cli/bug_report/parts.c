@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/stopwatch.h"
+#include "client/fields.h"
 #include "client/redis_client.h"
 #include "config/options.h"
 #include "redis/command/table.h"
@@ -110,16 +111,26 @@ static void put_settings(const redisReply *reply, struct buf *out)
     }
 }
 
+static int append_text(const char *text, size_t size, void *out)
+{
+    buf_put(out, text, size);
+    return 0;
+}
+
+/* The numbers are copied, so they are not read as fields_parse reads them. */
 static void put_events(const redisReply *reply, struct buf *out)
 {
+    json_t *json = json_loadb(reply->str, reply->len, JSON_ALLOW_NUL, NULL);
+    const json_t *events = json_object_get(json, "events");
+
     json_begin_array(out, NULL);
-    for (struct bytes rest = json_get(redis_reply_bytes(reply), "events"), event;
-         json_next(&rest, &event);) {
+    for (size_t i = 0; i < json_array_size(events); i++) {
         json_break_line(out);
-        json_put_raw(out, NULL, event);
+        (void)json_dump_callback(json_array_get(events, i), append_text, out, JSON_COMPACT);
     }
     json_end_array(out);
     buf_put_u8(out, '\n');
+    json_decref(json);
 }
 
 /* --- Slow requests ---------------------------------------------------------------------------- */

@@ -2,7 +2,7 @@
 #include "cli/bulk/capacity.h"
 
 #include "base/hash.h"
-#include "base/json.h"
+#include "client/fields.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -57,14 +57,15 @@ struct capacity capacity_of_info(const char *info)
 
 void capacity_add_activity(struct capacity *capacity, const char *json)
 {
-    struct bytes rest = json_get(bytes_of(json), "databases"), database;
-    unsigned count = 0;
+    json_t *activity = fields_parse(bytes_of(json));
+    const json_t *databases = json_object_get(activity, "databases");
 
-    while (count < OPTIONS_DATABASES_COUNT && json_next(&rest, &database)) {
-        int64_t evicted = json_get_i64(database, "evicted", -1);
-        capacity->databases[count++].evicted_count = (uint64_t)MAX(evicted, 0);
-        capacity->has_database_counts = count == OPTIONS_DATABASES_COUNT && evicted >= 0;
+    for (size_t i = 0; i < OPTIONS_DATABASES_COUNT && i < json_array_size(databases); i++) {
+        int64_t evicted = fields_integer(json_array_get(databases, i), "evicted", -1);
+        capacity->databases[i].evicted_count = (uint64_t)MAX(evicted, 0);
+        capacity->has_database_counts = i + 1 == OPTIONS_DATABASES_COUNT && evicted >= 0;
     }
+    json_decref(activity);
 }
 
 bool capacity_is_continuous(const struct capacity *before, const struct capacity *after)

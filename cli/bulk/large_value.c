@@ -277,7 +277,7 @@ static void rename_key(struct value_writer *writer)
         loader_keep_key(writer->loader, (unsigned)record->database, writer->name);
     } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
                !(rdb_object_has_field_ttls(record->type_byte) &&
-                 strcmp(reply->str, "ERR no such key") == 0) &&
+                 redis_error_is(reply->str, REDIS_ERROR_NO_KEY)) &&
                (record->expiry_ms == 0 ||
                 record->expiry_ms > clock_unix_ms() + loader_clock_lead_ms(writer->loader))) {
         fail(writer, reply->str);

@@ -65,6 +65,7 @@ struct request {
     size_t batch_size; /* Of RF.BULKWRITE, whose batch ends the command; otherwise 0. */
     uint32_t commands_count, replies_left, attempts;
     uint64_t failed_ms; /* The monotonic time of the first failure. */
+    uint64_t sent_ms;   /* The monotonic time of the last retry. */
     uint64_t due_ms;    /* The monotonic time of the next attempt. */
     size_t size, key_size;
     uint8_t text[]; /* The encoded commands, and then the key or the note of loader_try. */
@@ -409,6 +410,7 @@ static void dispatch(struct loader *loader, struct request *request)
         link->active_ms = clock_now_ms();
     }
     request->node = link->node;
+    request->sent_ms = request->attempts > 0 ? clock_now_ms() : 0;
     request->replies_left = request->commands_count;
     request->must_repeat = false;
     list_remove(&request->item);
@@ -439,11 +441,14 @@ static void discard_unsent(const struct link *link)
 
 /* ---- Replies ---- */
 
-/* Return whether a request seems too large to commit in time, and certainly has had no effect. */
-static bool is_too_slow(const struct request *request, const char *error)
+/* Return whether a request seems too large to commit in time, and certainly has had no effect. A
+ * node that lacks a quorum refuses much sooner. */
+static bool is_too_slow(const struct loader *loader, const struct request *request,
+                        const char *error)
 {
     return request->is_divisible && request->attempts > 0 && !request->was_uncertain &&
-           redis_error_has_code(error, "TRYAGAIN") && strstr(error, "txn-max-time-ms") != NULL;
+           redis_error_has_code(error, "TRYAGAIN") &&
+           clock_now_ms() - request->sent_ms >= loader->nodes.txn_time_max_ms / 2;
 }
 
 static struct bytes request_batch(const struct request *request)
@@ -480,7 +485,7 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
     if (redis_error_has_code(error, "LOADING")) {
         request->must_repeat = true;
         nodes_fail(&loader->nodes, link->node, error);
-    } else if (redis_error_is_temporary(error) && !is_too_slow(request, error) &&
+    } else if (redis_error_is_temporary(error) && !is_too_slow(loader, request, error) &&
                !keeps_failing(request, error)) {
         request->must_repeat = true;
         snprintf(loader->nodes.error, sizeof(loader->nodes.error), "%s", error);

@@ -523,8 +523,7 @@ static bool load_library(struct loader *loader, struct bytes code, bool keeps)
     if (reply != NULL && !is_loaded) {
         error = reply->str;
     }
-    if (error != NULL && !(keeps && strncmp(error, "ERR Library '", strlen("ERR Library '")) == 0 &&
-                           strstr(error, "' already exists") != NULL)) {
+    if (error != NULL && !(keeps && redis_error_is(error, REDIS_ERROR_LIBRARY_EXISTS))) {
         loader_report(loader, "library \"%.*s\": %s", size,
                       size == 0 ? "" : (const char *)code.data, error);
     }

@@ -139,7 +139,7 @@ static void rename_temporary(struct large_keys *large, const struct large_key *k
                       key->name, false /* keeps */);
 
     if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
-        strcmp(reply->str, "ERR no such key") != 0) {
+        !redis_error_is(reply->str, REDIS_ERROR_NO_KEY)) {
         loader_stop(loader, "RENAME failed: %s", reply->str);
     }
     freeReplyObject(reply);

@@ -283,7 +283,7 @@ static void apply_scripting(struct applier *applier, const struct replicated *ch
     if (reply != NULL) {
         error = error_of(reply);
     }
-    if (error != NULL && strcmp(error, "ERR Library not found") != 0) {
+    if (error != NULL && !redis_error_is(error, REDIS_ERROR_NO_LIBRARY)) {
         loader_report(applier->options.loader, "%s", describe(applier, change, error));
     }
     applier->commands_count++;

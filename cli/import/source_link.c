@@ -150,7 +150,16 @@ const struct source_link_status *source_link_status(const struct source_link *li
 
 /* ---- Receiving ---- */
 
-/* Ringfort refuses PSYNC, with an error that names it, and answers SYNC with a snapshot. */
+static bool is_node(struct source_link *link)
+{
+    redisReply *status = redis_client_command(link->client, "RF.STATUS");
+    bool is_from_node = status != NULL && redis_reply_is_from_node(status);
+
+    freeReplyObject(status);
+    return is_from_node;
+}
+
+/* Ringfort refuses PSYNC, and answers SYNC with a snapshot. */
 static void on_ringfort(struct source_link *link)
 {
     link->status.is_ringfort = true;
@@ -190,7 +199,7 @@ static void receive_answer(struct source_link *link, struct bytes *input)
     bool is_first = status->state == SOURCE_LINK_SNAPSHOT;
 
     if (sync->state == SYNC_REFUSED && is_first && !status->is_ringfort &&
-        strstr(sync->line, "Ringfort") != NULL) {
+        redis_error_has_code(sync->line + 1, "ERR") && is_node(link)) {
         on_ringfort(link);
     } else if (sync->state == SYNC_REFUSED) {
         on_refused(link, sync->line + 1);

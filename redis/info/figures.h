@@ -425,5 +425,6 @@ const struct figures *figures_take(struct clients *clients);
 /* Return NULL if this node is safe to restart: it is ready, every partition in the cluster has
  * all its replicas, and the replicas that remain without this host are a quorum, can store, and
  * reach each other. This node's own hung disk is no obstacle. Otherwise return the reason, which
- * lives in the arena of `clients`. */
-const char *figures_why_no_restart(struct clients *clients);
+ * lives in the arena of `clients`. If waiting cannot end it, set `*needs_outage` unless that is
+ * NULL. */
+const char *figures_why_no_restart(struct clients *clients, bool *needs_outage);

@@ -25,7 +25,7 @@ unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf
         }
     }
     if (bytes_equal(path, BYTES_LITERAL("/restartz"))) {
-        return put_probe(figures_why_no_restart(clients), "safe to restart", out);
+        return put_probe(figures_why_no_restart(clients, NULL), "safe to restart", out);
     }
     bool shows_users = bytes_equal(path, BYTES_LITERAL(METRICS_WITH_USERS));
     if (shows_users || bytes_equal(path, BYTES_LITERAL("/metrics"))) {

@@ -349,7 +349,7 @@ static void put_health(struct clients *clients, const struct figures *figures, s
 
     put_check("ready", alerts_why_not_ready(clients), out);
     put_check("accepts_traffic", alerts_why_no_traffic(clients), out);
-    put_check("safe_to_restart", figures_why_no_restart(clients), out);
+    put_check("safe_to_restart", figures_why_no_restart(clients, NULL), out);
     if (view->lost == 0) {
         buf_printf(out, "quorum:every partition in the cluster has a quorum\n");
     }
@@ -812,7 +812,8 @@ static void put_json_health(struct clients *clients, const struct cluster_view *
 {
     const struct alert *alerts = alerts_list(clients);
     const char *not_ready = alerts_why_not_ready(clients);
-    const char *no_restart = figures_why_no_restart(clients);
+    bool needs_outage = false;
+    const char *no_restart = figures_why_no_restart(clients, &needs_outage);
 
     json_put_optional(out, "copies_eta_s", copies_eta_s(view, alerts), ETA_UNKNOWN);
     json_put_text(out, "handoff_waits", move_waits_describe(clients));
@@ -822,6 +823,9 @@ static void put_json_health(struct clients *clients, const struct cluster_view *
     json_put_bool(out, "accepts_traffic", alerts_why_no_traffic(clients) == NULL);
     json_put_bool(out, "safe_to_restart", no_restart == NULL);
     json_put_text(out, "not_safe_to_restart", no_restart == NULL ? "" : no_restart);
+    if (needs_outage) {
+        json_put_bool(out, "restart_needs_outage", true);
+    }
     json_put_optional(out, "last_backup_ms", view->backup_ms, 0);
     put_json_hints(clients, view, out);
     json_put_bool(out, "needs_operator", alerts != NULL);

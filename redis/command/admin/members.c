@@ -197,14 +197,14 @@ static bool is_hex_of(const uint8_t *text, const uint8_t id[16])
     return equal;
 }
 
-/* Return why a node may not join with its data directory, or NULL. `ids` is the cluster id and the
- * node id in that directory, in hexadecimal. */
-static const char *directory_problem(const struct cluster_view *view, struct bytes ids)
+/* Return the error for a node that may not join with its data directory, or NULL. `ids` is the
+ * cluster id and the node id in that directory, in hexadecimal. */
+static const char *directory_error(const struct cluster_view *view, struct bytes ids)
 {
     const struct configuration *agreed = view->agreed;
 
     if (ids.size != 64) {
-        return "DIRECTORY needs 64 hexadecimal digits: a cluster id and a node id";
+        return "ERR DIRECTORY needs 64 hexadecimal digits: a cluster id and a node id";
     }
     if (!view->serving || agreed->number == 1 || !is_hex_of(ids.data, agreed->cluster_id)) {
         return NULL;
@@ -215,9 +215,9 @@ static const char *directory_problem(const struct cluster_view *view, struct byt
             return NULL;
         }
     }
-    return "the data directory is that of a node that has left this cluster or was removed from "
-           "it: keep that directory until you know that the cluster has all data, and join with "
-           "another, empty data-dir";
+    return "REMOVED the data directory is that of a node that has left this cluster or was removed "
+           "from it: keep that directory until you know that the cluster has all data, and join "
+           "with another, empty data-dir";
 }
 
 /* Return why a node of `version` may not join, or NULL. The members would refuse its connections.
@@ -417,8 +417,9 @@ enum run run_rf_join(struct invocation *in)
     if (!parse_level(in, &args_count, &request)) {
         return RUN_REPLIED;
     }
-    if (ids.data != NULL &&
-        reply_if_error(in, &request, directory_problem(clients_view(in->clients), ids))) {
+    const char *error = ids.data != NULL ? directory_error(clients_view(in->clients), ids) : NULL;
+    if (error != NULL) {
+        reply_error(&in->reply, error);
         return RUN_REPLIED;
     }
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");

@@ -1,5 +1,8 @@
 # The regression gate on the cost of requests; see gate.py.
 find_path(CALLGRIND_INCLUDE valgrind/callgrind.h)
+if(NOT CALLGRIND_INCLUDE AND NOT RINGFORT_FUZZ AND CMAKE_C_FLAGS MATCHES "-fsanitize=address")
+  test_lacks(instructions valgrind)
+endif()
 if(NOT CALLGRIND_INCLUDE OR RINGFORT_FUZZ)
   return()
 endif()

@@ -2,7 +2,7 @@
  * values.
  *
  * In the model, nodes are letters, actors are (node, epoch) pairs, and keys are k0, k1 and k2. A
- * malformed line aborts. The code is header-only, so that other tests do not need libjansson. */
+ * malformed line aborts. The code is header-only, so that other tests do not link libjansson. */
 #pragma once
 
 #include "quorum/record/object.h"

@@ -19,6 +19,9 @@ set_tests_properties(sim_bursts sim_bursts_mutants sim_churn sim_churn_mutants s
 
 # The regression gate on the growth of a node's work; see growth.py.
 find_path(CALLGRIND_INCLUDE valgrind/callgrind.h)
+if(NOT CALLGRIND_INCLUDE AND NOT RINGFORT_FUZZ AND CMAKE_C_FLAGS MATCHES "-fsanitize=address")
+  test_lacks(instructions_growth valgrind)
+endif()
 if(NOT CALLGRIND_INCLUDE OR RINGFORT_FUZZ)
   return()
 endif()

@@ -9,40 +9,6 @@ static void expect(struct buf *out, const char *json)
     buf_release(out);
 }
 
-TEST(a_name_is_found_only_in_the_object_itself)
-{
-    const struct bytes json =
-        BYTES_LITERAL("{\"a\":\"n\",\"b\":[{\"n\":1},[]],\"c\":\"\\\"n\\\":2,}\\n\\u0001\\\\\","
-                      "\"n\":3,\"d\":null,\"e\":true}\n");
-    struct bytes rest = json_get(json, "b"), value;
-    char text[16];
-
-    ck_assert_int_eq(json_get_i64(json, "n", -1), 3);
-    ck_assert_int_eq(json_get_i64(json, "d", -1), -1);
-    ck_assert(json_get_bool(json, "e") && !json_get_bool(json, "f"));
-    ck_assert_str_eq(json_get_text(json, "c", text, sizeof(text)), "\"n\":2,}\n?\\");
-    ck_assert_str_eq(json_get_text(json, "c", text, 3), "\"n");
-    ck_assert_str_eq(json_get_text(json, "b", text, sizeof(text)), "");
-    ck_assert(json_next(&rest, &value) && json_get_i64(value, "n", -1) == 1);
-    ck_assert(json_next(&rest, &value) && !json_next(&value, &(struct bytes){0}));
-    ck_assert(!json_next(&rest, &value));
-}
-END_TEST
-
-TEST(the_reader_stays_within_any_short_input)
-{
-    uint8_t input[] = {'{', '"', 'a', '"', ':', 0, 0, 0, 0, 0, 0};
-    char text[4];
-
-    for (unsigned number = 0; number < 1U << 18; number++) {
-        for (unsigned i = 0; i < 6; i++) {
-            input[5 + i] = (uint8_t)"\"\\u[]},:"[number >> 3 * i & 7];
-        }
-        ASSERT(strlen(json_get_text((struct bytes){input, sizeof(input)}, "a", text, 4)) < 4);
-    }
-}
-END_TEST
-
 TEST(commas_separate_the_values_of_nested_containers)
 {
     struct buf out;
@@ -80,5 +46,4 @@ TEST(any_bytes_become_valid_json)
 }
 END_TEST
 
-UNIT_MAIN(a_name_is_found_only_in_the_object_itself, the_reader_stays_within_any_short_input,
-          commas_separate_the_values_of_nested_containers, any_bytes_become_valid_json)
+UNIT_MAIN(commas_separate_the_values_of_nested_containers, any_bytes_become_valid_json)

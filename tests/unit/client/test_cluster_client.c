@@ -1,5 +1,6 @@
 /* tests/unit/client/test_cluster_client.c - lists of members, and the classes of errors. */
 #include "client/cluster_client.h"
+#include "client/fields.h"
 #include "tests/lib/unit.h"
 
 #include <hiredis/hiredis.h>
@@ -22,12 +23,13 @@ TEST(both_replies_and_the_option_give_the_same_address)
     char json[] = "{\"regions\":[{\"name\":\"eu\",\"members\":[\"a\"]}],\"members\":["
                   "{\"name\":\"a\",\"weight\":1,\"self\":true,\"client\":\"[::1]:7\"},"
                   "{\"name\":\"b\",\"weight\":0,\"self\":false,\"client\":\"-\"}]}\n";
-    const redisReply status = {.type = REDIS_REPLY_STRING, .str = json, .len = strlen(json)};
+    json_t *status = fields_parse(bytes_of(json));
     struct cluster_client cluster = {0};
 
     ck_assert(cluster_client_add_nodes(&cluster, "[::1]:7", "test"));
     ck_assert(add_resp(&cluster, "*1\r\n*4\r\n+a\r\n+::1\r\n:7\r\n:1\r\n"));
-    ck_assert(cluster_client_add_reply(&cluster, &status));
+    cluster_client_add_status(&cluster, status);
+    json_decref(status);
     ck_assert_uint_eq(cluster.count, 4);
     for (unsigned i = 0; i < 3; i++) {
         const struct cluster_member *member = &cluster.members[i];
