@@ -15,42 +15,40 @@
 
 typedef unsigned long long ull;
 
-static const struct {
-    const char *name, *label;
-} KINDS[ALERT_KINDS_COUNT] = {
-    [ALERT_NO_QUORUM] = {"no_quorum", "quorum"},
-    [ALERT_NEEDS_RECOVERY] = {"needs_recovery", "recovery"},
-    [ALERT_DUPLICATE_NODE] = {"duplicate_node", "duplicate"},
-    [ALERT_CLUSTER_SPLIT] = {"cluster_split", "split"},
-    [ALERT_CHANGES_BLOCKED] = {"changes_blocked", "changes"},
-    [ALERT_MEMBER_DOWN] = {"member_down", "down"},
-    [ALERT_REGION_DOWN] = {"region_down", "region"},
-    [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "replicas"},
-    [ALERT_TOO_FEW_RACKS] = {"too_few_racks", "racks"},
-    [ALERT_TOO_FEW_HOSTS] = {"too_few_hosts", "hosts"},
-    [ALERT_TOO_FEW_COPIES] = {"too_few_copies", "copies"},
-    [ALERT_TOO_FEW_PARTITIONS] = {"too_few_partitions", "shares"},
-    [ALERT_UNEQUAL_REGIONS] = {"unequal_regions", "counts"},
-    [ALERT_UNEQUAL_OPTIONS] = {"unequal_options", "options"},
-    [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
-    [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "blocked"},
-    [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
-    [ALERT_HANDOFF_STUCK] = {"handoff_stuck", "stuck"},
-    [ALERT_DISK_FULL] = {"disk_full", "disk"},
-    [ALERT_DISK_HUNG] = {"disk_hung", "hung"},
-    [ALERT_DISK_EVICTION] = {"disk_eviction", "eviction"},
-    [ALERT_CORRUPTION] = {"corruption", "corruption"},
-    [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
-    [ALERT_CERTIFICATE_EXPIRY] = {"certificate_expiry", "certificate"},
-    [ALERT_BACKUP_OVERDUE] = {"backup_overdue", "backup"},
-    [ALERT_OVERLOAD] = {"overload", "overload"},
-    [ALERT_LINK_DOWN] = {"link_down", "link"},
-    [ALERT_UDP_BLOCKED] = {"udp_blocked", "udp"},
-    [ALERT_WRONG_SECRET] = {"wrong_secret", "secret"},
-    [ALERT_MAX_CLIENTS] = {"max_clients", "clients"},
-    [ALERT_HINTS_FULL] = {"hints_full", "hints"},
-    [ALERT_REQUESTS_FAILING] = {"requests_failing", "failing"},
-    [ALERT_REQUESTS_STALLED] = {"requests_stalled", "stalled"},
+static const char *const NAMES[ALERT_KINDS_COUNT] = {
+    [ALERT_NO_QUORUM] = "no_quorum",
+    [ALERT_NEEDS_RECOVERY] = "needs_recovery",
+    [ALERT_DUPLICATE_NODE] = "duplicate_node",
+    [ALERT_CLUSTER_SPLIT] = "cluster_split",
+    [ALERT_CHANGES_BLOCKED] = "changes_blocked",
+    [ALERT_MEMBER_DOWN] = "member_down",
+    [ALERT_REGION_DOWN] = "region_down",
+    [ALERT_TOO_FEW_MEMBERS] = "too_few_members",
+    [ALERT_TOO_FEW_RACKS] = "too_few_racks",
+    [ALERT_TOO_FEW_HOSTS] = "too_few_hosts",
+    [ALERT_TOO_FEW_COPIES] = "too_few_copies",
+    [ALERT_TOO_FEW_PARTITIONS] = "too_few_partitions",
+    [ALERT_UNEQUAL_REGIONS] = "unequal_regions",
+    [ALERT_UNEQUAL_OPTIONS] = "unequal_options",
+    [ALERT_HANDOFF_PAUSED] = "handoff_paused",
+    [ALERT_HANDOFF_BLOCKED] = "handoff_blocked",
+    [ALERT_HANDOFF_LACKS_SPACE] = "handoff_lacks_space",
+    [ALERT_HANDOFF_STUCK] = "handoff_stuck",
+    [ALERT_DISK_FULL] = "disk_full",
+    [ALERT_DISK_HUNG] = "disk_hung",
+    [ALERT_DISK_EVICTION] = "disk_eviction",
+    [ALERT_CORRUPTION] = "corruption",
+    [ALERT_CLOCK_SKEW] = "clock_skew",
+    [ALERT_CERTIFICATE_EXPIRY] = "certificate_expiry",
+    [ALERT_BACKUP_OVERDUE] = "backup_overdue",
+    [ALERT_OVERLOAD] = "overload",
+    [ALERT_LINK_DOWN] = "link_down",
+    [ALERT_UDP_BLOCKED] = "udp_blocked",
+    [ALERT_WRONG_SECRET] = "wrong_secret",
+    [ALERT_MAX_CLIENTS] = "max_clients",
+    [ALERT_HINTS_FULL] = "hints_full",
+    [ALERT_REQUESTS_FAILING] = "requests_failing",
+    [ALERT_REQUESTS_STALLED] = "requests_stalled",
 };
 
 /* The list of alerts under construction. */
@@ -823,13 +821,7 @@ unsigned alerts_count(const struct alert *list, enum alert_kind kind)
 const char *alerts_kind_name(enum alert_kind kind)
 {
     ASSERT(kind < ALERT_KINDS_COUNT);
-    return KINDS[kind].name;
-}
-
-const char *alerts_kind_label(enum alert_kind kind)
-{
-    ASSERT(kind < ALERT_KINDS_COUNT);
-    return KINDS[kind].label;
+    return NAMES[kind];
 }
 
 const char *alerts_why_not_ready(struct clients *clients)

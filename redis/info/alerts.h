@@ -65,8 +65,6 @@ unsigned alerts_count(const struct alert *list, enum alert_kind kind);
 const struct view_member *alerts_find_differing_member(struct clients *clients, unsigned index);
 /* Return the name of a kind in JSON and metrics. */
 const char *alerts_kind_name(enum alert_kind kind);
-/* Return the word that starts the alert's line in the text of RF.STATUS. */
-const char *alerts_kind_label(enum alert_kind kind);
 /* Return NULL if this node is ready: it serves, has neither withdrawn nor announced a stop, and
  * each of its partitions has a quorum, has caught up with the other replicas and counts in quorums.
  * Otherwise return the reason, which lives in the arena of `clients`. */

@@ -196,12 +196,12 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
     unsigned counts[ALERT_KINDS_COUNT] = {0};
 
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
-        const char *label = alerts_kind_label(alert->kind);
+        const char *name = alerts_kind_name(alert->kind);
         unsigned shown = counts[alert->kind]++;
         if (shown < SHOWN_MAX) {
-            buf_printf(out, "%s: %s\n", label, alert->text);
+            buf_printf(out, "%s: %s\n", name, alert->text);
         } else if (shown == SHOWN_MAX) {
-            buf_printf(out, "%s: and %u more\n", label, alerts_count(alert, alert->kind));
+            buf_printf(out, "%s: and %u more\n", name, alerts_count(alert, alert->kind));
         }
     }
 }

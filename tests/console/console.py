@@ -241,7 +241,7 @@ def a_join_can_be_paused_and_resumed(cluster, browser):
     browser.click("#pause")
     browser.wait_for("#pause", "Resume")
     check(
-        "paused:" in run([cluster.binary, "status", "-p", str(cluster[1].port)], check_status=False),
+        "handoff_paused:" in run([cluster.binary, "status", "-p", str(cluster[1].port)], check_status=False),
         "another node has paused",
     )
     browser.screenshot(SHOTS / "join-paused.png")

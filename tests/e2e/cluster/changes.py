@@ -76,11 +76,11 @@ def n_above_the_member_count_applies_when_nodes_join(cluster):
     wanted = "the cluster is configured for n 5, r 3, w 3, but each key has 4 replicas until more nodes join"
     check(wanted in ringfort(cluster, "set-n", "5"), "set-n reports the actual N")
     output = ringfort(cluster, "status")
-    check("\nn:4\n" in output and f"\nreplicas: {wanted}" in output, f"status says both: {output}")
+    check("\nn:4\n" in output and f"\ntoo_few_members: {wanted}" in output, f"status says both: {output}")
     output = ringfort(cluster, "cancel")
     check(wanted in output, f"cancel reports that the change is already complete: {output}")
     check("until more nodes join" not in ringfort(cluster, "set-n", "3"), "nothing more is wanted")
-    check("\nreplicas:" not in ringfort(cluster, "status"), "status does not report it either")
+    check("\ntoo_few_members:" not in ringfort(cluster, "status"), "status does not report it either")
 
 
 def ask(cluster, index, *args):
@@ -155,12 +155,12 @@ def a_paused_change_survives_kill_9_and_can_be_cancelled(cluster):
         node.start()
     for node in cluster.nodes:
         node.wait_serving()
-    check("paused:" in ringfort(cluster, "status", "--wait"), "status reports that changes are paused")
+    check("handoff_paused:" in ringfort(cluster, "status", "--wait"), "status reports that changes are paused")
     check_equal(shares(cluster), before, "partitions of each while a change is paused")
     check("in progress any more" in ringfort(cluster, "cancel"), "output of cancel")
     ringfort(cluster, "resume")
     check_equal(copies(cluster), {3}, "replicas of partitions after a cancel")
-    check("paused:" not in ringfort(cluster, "status"), "nothing is paused after a cancel")
+    check("handoff_paused:" not in ringfort(cluster, "status"), "nothing is paused after a cancel")
 
 
 def the_banner_of_the_next_start_names_the_new_n(cluster):

@@ -31,7 +31,7 @@ def start_skewed(cluster, node, skew, path):
 def named(node):
     """Return the clock skews that this node reports."""
     with node.connect() as connection:
-        return re.findall(r"^clock: the clock of (\w+) is (\S+ \S+)", connection.call("RF.STATUS").decode(), re.M)
+        return re.findall(r"^clock_skew: the clock of (\w+) is (\S+ \S+)", connection.call("RF.STATUS").decode(), re.M)
 
 
 def clock_ahead_ms(cluster):

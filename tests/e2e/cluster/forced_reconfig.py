@@ -52,7 +52,7 @@ def two_of_five_continue_after_forced_reconfiguration(cluster):
         node.kill()
     wait_until(lambda: cluster[0].live_count() == 2, "three are lost")
     check(
-        "\nchanges:" in run([cluster.binary, "status", "-p", str(cluster[0].port)], check_status=False),
+        "\nchanges_blocked:" in run([cluster.binary, "status", "-p", str(cluster[0].port)], check_status=False),
         "that they can agree on nothing",
     )
     status, message = recover(cluster, "--plan", "--i-accept-data-loss")

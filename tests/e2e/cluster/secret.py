@@ -53,7 +53,7 @@ def check_keys(nodes):
 def names_the_secret(node, is_certain):
     """A node without TLS only closes the connection, which can have other causes."""
     _, text = exit_of([node.cluster.binary, "status", "-p", str(node.port)])
-    return ("\nsecret: " if is_certain else "secret-file") in text and "`ringfort " not in text
+    return ("\nwrong_secret: " if is_certain else "secret-file") in text and "`ringfort " not in text
 
 
 def is_refused(cluster, node, server_options, label):

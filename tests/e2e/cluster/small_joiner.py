@@ -98,7 +98,7 @@ def waits_for_room(cluster):
     return (
         output["partitions_moving"] == 0
         and output["copies_left"] > 0
-        and "blocked: handoff is waiting for n4, which has no disk space for " in status_text(cluster)
+        and "handoff_blocked: handoff is waiting for n4, which has no disk space for " in status_text(cluster)
     )
 
 

@@ -109,7 +109,7 @@ def a_fourth_node_joins_under_load_and_takes_its_share(cluster):
     with reported_load(cluster, "join"):
         node = join(cluster, 4, more=["--disk-reserve", "1000gb"])
         wait_until(
-            lambda: f"blocked: handoff is waiting for n4, which has no disk space for {PARTITIONS * 3 // 4} "
+            lambda: f"handoff_blocked: handoff is waiting for n4, which has no disk space for {PARTITIONS * 3 // 4} "
             "incoming partitions: free about" in run([cluster.binary, "status", "-p", str(cluster[0].port)]),
             "status reports that n4 has no space for its partitions, and how much is needed",
         )
@@ -271,7 +271,7 @@ def a_dead_node_is_removed_and_the_others_take_over(cluster):
         cluster.nodes.append(join(cluster, 6))
         with cluster[0].connect() as connection:
             wait_until(
-                lambda: f"blocked: handoff is waiting for {dead.name}, which is down"
+                lambda: f"handoff_blocked: handoff is waiting for {dead.name}, which is down"
                 in connection.call("RF.STATUS").decode(),
                 "all that can move without it has moved",
             )

@@ -448,7 +448,7 @@ def copies_taken_under_load_are_a_valid_backup(cluster):
     cluster.wait_all_live()
     member = ["-p", str(cluster[0].port)]
     check(
-        "\nchanges:" in run([cluster.binary, "status", "--wait", *member]),
+        "\nchanges_blocked:" in run([cluster.binary, "status", "--wait", *member]),
         "a restored cluster reports that it cannot agree",
     )
     check(
@@ -457,7 +457,7 @@ def copies_taken_under_load_are_a_valid_backup(cluster):
     check("without removing any" in run([cluster.binary, "recover", *member]), "recover reports that none is lost")
     run([cluster.binary, "recover", *member, "--i-accept-data-loss"])
     run([cluster.binary, "rebalance", *member, "n1=2"])
-    check("\nchanges:" not in run([cluster.binary, "status", "--wait", *member]), "it can again")
+    check("\nchanges_blocked:" not in run([cluster.binary, "status", "--wait", *member]), "it can again")
     check(has_keys(cluster[0]), "all keys are there after it")
 
 

@@ -105,7 +105,7 @@ def no_node_is_advised_to_leave_while_all_are_full(cluster):
     with cluster[0].connect(60) as connection:
         connection.call("RF.SETN", 3, 3, 2)
         wait_until(
-            lambda: connection.call("RF.STATUS").count(b"blocked: handoff is waiting") == 3,
+            lambda: connection.call("RF.STATUS").count(b"handoff_blocked: handoff is waiting") == 3,
             "the change waits for all disks",
         )
         check(b"ringfort leave" not in (status := connection.call("RF.STATUS")), status.decode())

@@ -407,7 +407,7 @@ START_TEST(the_status_of_many_members_lists_racks_and_failures)
     run_ms(100);
     struct bytes reply = cluster_call(&cluster, 0, 0, "RF.STATUS").text;
     const char *text = arena_printf(&cluster.arena, "%.*s", (int)reply.size, reply.data);
-    ck_assert_ptr_nonnull(strstr(text, "\ndown: and 3 more"));
+    ck_assert_ptr_nonnull(strstr(text, "\nmember_down: and 3 more"));
     ck_assert_ptr_nonnull(strstr(text, "\nr1    down   0 of 11 "));
     ck_assert_ptr_nonnull(strstr(text, "\nn0032   down "));
     ck_assert_ptr_null(strstr(text, "\nn0033 "));

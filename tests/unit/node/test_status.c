@@ -129,12 +129,13 @@ START_TEST(every_member_names_the_direction_of_a_cut)
     start(3);
     drop(N3, N2);
     run_s(15);
-    expect_cause(N1, "\nlink: the link from n3 to n2 is down, while the other direction works");
+    expect_cause(N1,
+                 "\nlink_down: the link from n3 to n2 is down, while the other direction works");
     expect_cause(N2, "running (n1 reaches it), but the link from n3 to n2 is down, and perhaps");
     expect_cause(N3, "running (n1 reaches it), but the link from n3 to n2 is down, while");
     drop(N2, N3);
     run_s(15);
-    expect_cause(N1, "\nlink: the link between n2 and n3 is down in both directions");
+    expect_cause(N1, "\nlink_down: the link between n2 and n3 is down in both directions");
     memset(drops_udp, 0, sizeof(drops_udp));
     run_s(15);
     expect_cause(N1, "between n2 and n3 passes some packets, but no TCP");
@@ -152,8 +153,8 @@ START_TEST(blocked_udp_is_named_until_it_passes_again)
     start(3);
     drops_udp[N1][N3] = true;
     run_s(15);
-    expect_cause(N1, "\nudp: UDP between n1 and n3 is blocked");
-    expect_cause(N3, "\nudp: UDP between n3 and n1 is blocked");
+    expect_cause(N1, "\nudp_blocked: UDP between n1 and n3 is blocked");
+    expect_cause(N3, "\nudp_blocked: UDP between n3 and n1 is blocked");
     expect_healthy(N2);
     drops_udp[N1][N3] = false;
     run_s(3);
@@ -234,7 +235,8 @@ START_TEST(every_member_reports_the_failures_of_one)
     run_s(3);
     for (unsigned i = N1; i <= N3; i++) {
         expect_in(ask(i, "RF.STATUS"), "verdict: failing;");
-        expect_in(ask(i, "RF.STATUS"), "\nfailing: n2 has just failed requests, with -UNCERTAIN");
+        expect_in(ask(i, "RF.STATUS"),
+                  "\nrequests_failing: n2 has just failed requests, with -UNCERTAIN");
         expect_in(ask(i, "RF.STATUS"), "\nready:yes\naccepts_traffic:yes\n");
     }
     run_s(15);
@@ -270,7 +272,8 @@ START_TEST(a_handoff_that_waits_for_a_hung_disk_is_named)
     expect_in(ask(N2, "RF.STATUS JSON"), "check that disk\"}]");
     (void)ask(N2, "RF.LEAVE n1");
     run_s(10);
-    expect_in(ask(N2, "RF.STATUS"), "\nblocked: handoff is waiting for n1, whose disk hangs");
+    expect_in(ask(N2, "RF.STATUS"),
+              "\nhandoff_blocked: handoff is waiting for n1, whose disk hangs");
     cluster_release(&cluster);
 }
 END_TEST

@@ -261,12 +261,12 @@ TEST(fewer_racks_than_replicas_raise_an_alert)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
 
-    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks:"));
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\ntoo_few_racks:"));
     strcpy(fake->agreed.members[0].ring.rack, "host-a");
     ck_assert_ptr_nonnull(
-        strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks: the members are in only 2"));
+        strstr(fake_ask(fake, 1, "RF.STATUS"), "\ntoo_few_racks: the members are in only 2"));
     strcpy(fake->agreed.members[1].ring.rack, "host-b");
-    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nracks:"));
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\ntoo_few_racks:"));
     fake_free(fake);
 }
 END_TEST
