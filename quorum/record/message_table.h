@@ -645,7 +645,7 @@ MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
     FIELD_LIST(10, message_omitted, omitted, .max = TXN_PART_ITEMS_MAX))
 
 /* A no to TXN_PREPARE, or with the reason 0 a yes that names publications. */
-MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
+MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_NOTED,
         txn_protocol_on_vote, &keyspace->txn,
         it->reason != OUTCOME_UNCERTAIN,
     FIELD_NUMBER(1, enum outcome, reason, .max = OUTCOME_FOR_PEER_MAX)
@@ -686,7 +686,7 @@ MESSAGE(41, TXN_READ, txn_read, KEY, EPOCH_ANY,
     FIELD_NUMBER(6, uint32_t, reachable)  /* As in FORWARD, for the epoch in the header. */)
 
 /* The response to TXN_READ. */
-MESSAGE(42, TXN_RECORD, txn_record, NO_KEY, EPOCH_ANY,
+MESSAGE(42, TXN_RECORD, txn_record, NO_KEY, EPOCH_NOTED,
         pending_on_response, &keyspace->env, true,
     FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_FOR_PEER_MAX)
     FIELD_STRUCT(2, txn_record, record)

@@ -138,10 +138,13 @@ static const struct forward_kind READ = {MESSAGE_TXN_RECORD, send_read, on_reply
 
 /* -- The replica. */
 
-static void reply(struct txn_protocol *protocol, struct forward_origin caller,
+/* The reply names the key's partition, so that a caller which has missed a move learns of it. */
+static void reply(struct txn_protocol *protocol, struct forward_origin caller, struct bytes key,
                   struct message_txn_record body)
 {
-    struct message message = {.type = MESSAGE_TXN_RECORD, .txn_record = body};
+    struct message message = {.type = MESSAGE_TXN_RECORD,
+                              .partition = partition_of_key(protocol->env, key),
+                              .txn_record = body};
 
     message.txn_record.outcome = outcome_for_peer(body.outcome);
     message.txn_record.wall_ms = wall_clock_reported_ms(protocol->env);
@@ -190,7 +193,7 @@ static void service_end(struct service *service, struct message_txn_record body)
     body.disk_us = service->disk_us;
     service->protocol->services_count--;
     pending_remove(service->protocol->env, &service->pending);
-    reply(service->protocol, service->caller, body);
+    reply(service->protocol, service->caller, service->key, body);
     mem_free(service);
 }
 
@@ -302,7 +305,7 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
     }
     env_note_request(env);
     if (protocol->services_count >= most || !rounds_can_run(protocol->rounds, message->partition)) {
-        reply(protocol, caller,
+        reply(protocol, caller, message->key,
               (struct message_txn_record){
                   .outcome = protocol->services_count >= most ? OUTCOME_BUSY : OUTCOME_NO_QUORUM});
         return;

@@ -52,15 +52,23 @@ static struct message_txn_vote no_for(enum outcome reason)
     return (struct message_txn_vote){.reason = reason, .blocker = QUORUM_MEMBER_NONE};
 }
 
-static void send_no(struct txn_voter *voter, uint16_t to, uint64_t request,
+/* A no names a partition whose epoch is newer here than in the attempt, if there is one. The
+ * coordinator then fetches the configuration, without which every further attempt would fail. */
+static void send_no(struct txn_voter *voter, const struct attempt_header *header, uint64_t request,
                     struct message_txn_vote no)
 {
+    struct message message = {.type = MESSAGE_TXN_VOTE, .request = request, .txn_vote = no};
+
     ASSERT(no.reason != OUTCOME_DONE);
-    no.wall_ms = wall_clock_reported_ms(voter->env);
+    message.txn_vote.wall_ms = wall_clock_reported_ms(voter->env);
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        const struct attempt_group *group = &header->groups[i];
+        if (group->epoch < voter->env->replicas[group->partition].epoch) {
+            message.partition = group->partition;
+        }
+    }
     voter->env->stats.txn_votes_against++;
-    voter_answer(voter, to,
-                 &(struct message){.type = MESSAGE_TXN_VOTE, .request = request, .txn_vote = no},
-                 0 /* sequence */);
+    voter_answer(voter, header->id.coordinator, &message, 0 /* sequence */);
 }
 
 /* -- The attempt as a whole: its epochs (rule 4a) and its age (rule 4b). */
@@ -489,7 +497,7 @@ static void say_no(struct txn_voter *voter, struct entry *entry, struct entry_pa
     part->vote = PART_NO;
     entry->has_no = true;
     entry_check(entry);
-    send_no(voter, entry->id.coordinator, part->request, no);
+    send_no(voter, &entry->decoded, part->request, no);
 }
 
 /* Return a yes that names, for each key that the part writes, the publication of the last
@@ -744,7 +752,7 @@ struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const stru
             entry->has_no = true;
             entry_check(entry);
         }
-        send_no(voter, from, message->request, no_for(refusal));
+        send_no(voter, &header, message->request, no_for(refusal));
         return NULL;
     }
     part->number = entry->parts_count++;

@@ -767,7 +767,61 @@ TEST(random_transfers_keep_the_sum)
     }
 }
 
-UNIT_MAIN(a_transaction_commits_through_any_node_and_leaves_nothing_behind,
+FILTER(drop_reports, e->message->type == MESSAGE_REPORT, FATE_DROP)
+
+/* Return a cluster in which A is no replica, and the replicas B, C and D have the key k. */
+static struct txn_cluster *cluster_with_outsider(void)
+{
+    struct replica_sets initial[TXN_CLUSTER_PARTITIONS];
+
+    for (unsigned i = 0; i < TXN_CLUSTER_PARTITIONS; i++) {
+        initial[i] = (struct replica_sets){.epoch = 1, .new = {3, 2, 2, {B, C, D}}};
+    }
+    struct txn_cluster *cluster = txn_cluster_new_placed(7, initial);
+    txn_cluster_filter(cluster, drop_reports);
+    ck_assert(set(cluster, B, "k", "1")->ok);
+    return cluster;
+}
+
+/* Give the partition of k the replicas `moved`, on all nodes but A. */
+static void move_unknown_to_outsider(struct txn_cluster *cluster, struct replica_set moved)
+{
+    uint16_t partition =
+        partition_of_key(&cluster->nodes[A].keyspace->env, txn_cluster_key(cluster, "k"));
+
+    ck_assert_uint_gt(partition, 0); /* A message names partition 0 by default. */
+    for (uint16_t node = B; node < cluster->count; node++) {
+        keyspace_set_replicas(cluster->nodes[node].keyspace, txn_cluster_now(cluster), partition,
+                              &(struct replica_sets){.epoch = 3, .new = moved});
+    }
+}
+
+TEST(a_coordinator_that_has_missed_a_move_learns_of_it_from_the_votes)
+{
+    struct txn_cluster *cluster = cluster_with_outsider();
+    const struct txn_access access = writes(cluster, A, "k", "2");
+
+    move_unknown_to_outsider(cluster, (struct replica_set){3, 2, 2, {B, C, E}});
+    ck_assert_uint_eq(cluster->nodes[A].keyspace->env.stats.newer_epoch_messages, 0);
+    ck_assert_int_eq(txn_cluster_commit(cluster, A, &access, 1)->outcome, OUTCOME_CONFLICT);
+    ck_assert_uint_gt(cluster->nodes[A].keyspace->env.stats.newer_epoch_messages, 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_coordinator_that_has_missed_a_move_learns_of_it_from_a_refused_read)
+{
+    struct txn_cluster *cluster = cluster_with_outsider();
+
+    move_unknown_to_outsider(cluster, (struct replica_set){3, 2, 2, {E, F, G}});
+    ck_assert_uint_eq(cluster->nodes[A].keyspace->env.stats.newer_epoch_messages, 0);
+    ck_assert(!peek(cluster, A, "k")->ok);
+    ck_assert_uint_gt(cluster->nodes[A].keyspace->env.stats.newer_epoch_messages, 0);
+    txn_cluster_free(cluster);
+}
+
+UNIT_MAIN(a_coordinator_that_has_missed_a_move_learns_of_it_from_the_votes,
+          a_coordinator_that_has_missed_a_move_learns_of_it_from_a_refused_read,
+          a_transaction_commits_through_any_node_and_leaves_nothing_behind,
           a_commit_takes_one_sync_one_record_per_key_and_a_fixed_number_of_messages,
           a_transaction_that_only_reads_writes_nothing,
           a_slow_or_dead_replica_costs_a_second_round_and_no_timeout,
