@@ -306,13 +306,16 @@ bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
 
 bool snitch_is_unresponsive(const struct env *env, uint16_t member)
 {
+    enum { PATIENCE_MIN_MS = 100, TIMEOUT_DIVISOR = 3 };
     const struct quorum_io *io = &env->options.io;
+    /* Between distant regions, the usual patience would leave a request no time for a relay. */
+    uint64_t most_ms = PATIENCE_MIN_MS + env->config->request_timeout_ms / TIMEOUT_DIVISOR;
 
     if (!member_is_live(env, member)) {
         return true;
     }
     return latency_age_ns(&env->members[member].probes, env->now.ns) >=
-               member_patience_ns(env, member) &&
+               MIN(member_patience_ns(env, member), most_ms * NS_PER_MS) &&
            (io->link_room == NULL || io->link_room(io->context, member) > 0);
 }
 

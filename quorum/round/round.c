@@ -240,14 +240,20 @@ void round_wake_at(struct round *round, uint64_t at_ns)
 
 /* -- Sending. */
 
-static void send_to_replica(const struct round *round, unsigned replica, struct message *message)
+/* The way through the relay can be twice as long, and time has passed in finding that it is needed.
+ * The timeout therefore begins again, once for the query and once for the write. */
+static void send_to_replica(struct round *round, unsigned replica, struct message *message)
 {
     struct env *env = round->rounds->env;
 
-    if (mask_has(round->relayed, replica)) {
-        send_through_relay(env, round->options.relay, round->replicas[replica], message);
-    } else {
+    if (!mask_has(round->relayed, replica)) {
         send_message(env, round->replicas[replica], message);
+        return;
+    }
+    send_through_relay(env, round->options.relay, round->replicas[replica], message);
+    if (!mask_has(round->relayed_kinds, round->kind)) {
+        mask_add(&round->relayed_kinds, round->kind);
+        pending_on_transit(env, round->pending.id, TRANSIT_OWN_WORK);
     }
 }
 

@@ -159,6 +159,7 @@ struct round {
     unsigned self; /* The index of this node in `replicas`, or ROUND_NOT_REPLICA. */
     struct tally r, w;
     uint32_t relayed;          /* The replicas whose messages go through the relay. */
+    uint32_t relayed_kinds;    /* A bit for each enum round_kind that has used the relay. */
     uint64_t relayed_since_ns; /* No response of one of them that counts is older. */
 
     /* The current round, or the last one. */
