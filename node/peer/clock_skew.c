@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "quorum/record/timestamp.h"
 
 #include <stdlib.h>
 
@@ -276,6 +277,26 @@ struct control_clock clock_skew_report(const struct clock_skew *skew)
                                   .cluster_ms = (uint64_t)MAX(median_ms, (int64_t)0)};
 }
 
+/* If all clocks are known and no majority agrees, each node issues timestamps by its own clock. The
+ * hybrid clock follows the latest of them now, and not when that node begins to serve. It would
+ * otherwise leap while requests are in flight, and the replicas would refuse those as too old. */
+static void follow_latest_clock(struct clock_skew *skew)
+{
+    struct node_env *env = skew->env;
+    int64_t latest_ms = 0;
+
+    for (uint16_t i = 0; i < skew->members->count; i++) {
+        if (is_known(skew, i)) {
+            latest_ms = MAX(latest_ms, skew->clocks[i].offset_ms + monotonic_ms(skew));
+        } else if (!member_table_has_left(skew->members, i)) {
+            return;
+        }
+    }
+    if ((uint64_t)latest_ms <= timestamp_limit(env->now.wall_ms) >> 16) {
+        keyspace_observe_hlc(env->keyspace, (uint64_t)latest_ms << 16);
+    }
+}
+
 void clock_skew_on_handshake(struct clock_skew *skew, const struct connection *connection,
                              struct control_clock report)
 {
@@ -298,6 +319,9 @@ void clock_skew_on_handshake(struct clock_skew *skew, const struct connection *c
         skew->median_offset_ms =
             nearest_offset_ms(skew, guess_ms, (int64_t)report.cluster_ms, age_ms);
     } else {
+        if (!has_median(skew, env->now.ns)) {
+            follow_latest_clock(skew);
+        }
         return;
     }
     skew->compare_at_ns = env->now.ns;

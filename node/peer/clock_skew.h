@@ -9,7 +9,8 @@
  * With only two clocks the wrong one cannot be identified, and both are reported.
  *
  * The handshake carries the time too, so a starting node has it before it can reach a quorum. Until
- * a majority of the clocks that it knows agree, the node takes over the median of a peer.
+ * a majority of the clocks that it knows agree, the node takes over the median of a peer. If it
+ * knows all clocks and still has no median, its hybrid clock follows the latest of them.
  *
  * A node whose own clock is skewed uses the median instead, stored as an offset from its monotonic
  * clock. A node also never uses an earlier time than a peer has reported, so that no client reads a
