@@ -6,7 +6,8 @@
  *
  * Only the live members of this node's region are awaited, and for at most BARRIER_WAIT_MS. A
  * member that has taken longer is not awaited until it has answered a barrier in time again. One
- * that must hold a barrier says so at once, and is then awaited while it is live.
+ * that must hold a barrier says so at once, and is then awaited while it is live. SUBSCRIBE also
+ * awaits a live member while this node's own large frames are on their way to it.
  *
  * A member that has a lease from this node discards the messages for which it knows no subscriber
  * here (pubsub_bus.h). SUBSCRIBE therefore replies only when each member has the subscription or

@@ -168,6 +168,11 @@ uint64_t window_room(const struct window *window)
     return MIN(room, MAX(window->size, local_size_max(window))); /* The link may have changed. */
 }
 
+bool window_has_bytes_in_flight(const struct window *window)
+{
+    return window->sent > window->echoed;
+}
+
 bool window_is_behind(const struct window *window)
 {
     return !is_fast(window) && window->queued_size > DELAY_DIVISOR * window->size;

@@ -58,6 +58,8 @@ bool window_admits(const struct window *window, size_t size);
 void window_charge(struct window *window, size_t size);
 /* Return how many more bytes the link would deliver in a fraction of request-timeout-ms. */
 uint64_t window_room(const struct window *window);
+/* Return true if large bytes have been sent whose arrival the receiver has not confirmed. */
+bool window_has_bytes_in_flight(const struct window *window);
 /* Return true if the queue needs more than request-timeout-ms at the measured rate. */
 bool window_is_behind(const struct window *window);
 

@@ -32,6 +32,7 @@ struct sent_command {
     const char *pattern; /* NULL once it has its reply. */
     uint64_t due_ns;
     size_t value_size; /* If not 0: the reply must contain the value of this size. */
+    int64_t integer;   /* Of the reply. */
     struct resp_client parser;
 };
 
@@ -84,6 +85,7 @@ static void on_output(struct world *world, unsigned host, struct effect_client_s
         ck_assert(command->value_size == 0 ||
                   contains(&reply, make_value(&arena, command->value_size)));
         command->pattern = NULL;
+        command->integer = reply.integer;
         resp_client_release(&command->parser);
         world->waiting_count--;
     }
@@ -1105,8 +1107,9 @@ TEST(a_cluster_of_release_2_1_uses_pages)
     world_free(world);
 }
 
-/* Run a command without small requests beside it, which would make the parts of a commit small. */
-static void run_alone(struct world *world, unsigned host, const char *pattern)
+/* Run a command without small requests beside it, which would make the parts of a commit small.
+ * Return its reply, if that is an integer. */
+static int64_t run_alone(struct world *world, unsigned host, const char *pattern)
 {
     const struct sent_command *command = send_command(world, host, pattern);
 
@@ -1114,6 +1117,7 @@ static void run_alone(struct world *world, unsigned host, const char *pattern)
         ck_assert_msg(world->cluster.now_ns <= command->due_ns, "a reply is missing");
         cluster_run(&world->cluster, SMALL_INTERVAL_MS * NS_PER_MS);
     }
+    return command->integer;
 }
 
 /* Each large part occupies its links for 0.7 s, and delays the questions and probes behind it. */
@@ -1139,7 +1143,31 @@ TEST(a_part_of_small_values_does_not_abort_its_commit)
     world_free(world);
 }
 
-UNIT_MAIN(a_part_that_fills_a_link_does_not_abort_its_commit,
+/* The subscription waits behind the part for longer than a slow node is awaited. */
+TEST(a_subscriber_is_counted_although_a_part_has_filled_its_links)
+{
+    struct world *world = world_new(LINEARIZABLE);
+    uint64_t idle_size = world->sent_size;
+
+    (void)send_command(world, 0,
+                       "EVAL for\ti=1,60\tdo\tredis.call('SET','{k}'..i,ARGV[1])end 0 ~12000");
+    while (world->sent_size - idle_size < 60 * 12000) {
+        cluster_run(&world->cluster, NS_PER_MS);
+    }
+    (void)run_alone(world, 0, "SUBSCRIBE channel");
+    struct sent_command *publishers[NODES_COUNT];
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        publishers[host] = send_command(world, host, "PUBLISH channel message");
+    }
+    await_replies(world);
+    for (unsigned host = 0; host < NODES_COUNT; host++) {
+        ck_assert_int_eq(publishers[host]->integer, 1);
+    }
+    world_free(world);
+}
+
+UNIT_MAIN(a_subscriber_is_counted_although_a_part_has_filled_its_links,
+          a_part_that_fills_a_link_does_not_abort_its_commit,
           a_part_of_small_values_does_not_abort_its_commit,
           a_single_read_of_a_transaction_passes_large_values,
           the_reads_of_a_transaction_share_the_window, receipts_do_not_fill_a_link,
