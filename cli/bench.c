@@ -6,6 +6,7 @@
 #include "client/clock.h"
 #include "client/interrupt.h"
 #include "client/target.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>
@@ -203,9 +204,9 @@ static bool run_with_log(struct bench *bench, struct arena *arena)
     if (path == NULL) {
         return run(bench);
     }
-    bench->log = fopen(path, "we");
+    bench->log = file_create_stream(path);
     if (bench->log == NULL) {
-        fprintf(stderr, "ringfort bench: cannot create %s: %s\n", path, strerror(errno));
+        fprintf(stderr, "ringfort bench: cannot create %s: %s\n", path, file_error_text(errno));
         return false;
     }
     setvbuf(bench->log, arena_alloc(arena, LOG_BUFFER_SIZE), _IOFBF, LOG_BUFFER_SIZE);

@@ -6,6 +6,7 @@
 #include "client/target.h"
 #include "config/parse.h"
 #include "ring/membership/configuration.h"
+#include "storage/file.h"
 
 #include <hiredis/hiredis.h>
 #include <pthread.h>
@@ -253,7 +254,7 @@ static int finish(struct report *report)
     }
     if (report->error != 0) {
         (void)flags_refuse("bug-report", "%s cannot be written: %s", report->path,
-                           strerror(report->error));
+                           file_error_text(report->error));
         return 1;
     }
     if (report->collected.count == 0) {

@@ -1,9 +1,11 @@
 #include "cli/changes.h"
 
+#include "base/escape.h"
 #include "cli/changes/line.h"
 #include "client/interrupt.h"
 #include "client/progress.h"
 #include "client/target.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -40,10 +42,8 @@ struct changes {
 
 static void write_lines(struct changes *changes)
 {
-    for (size_t at = 0; at < changes->lines.size && changes->error == 0;) {
-        ssize_t size = write(STDOUT_FILENO, changes->lines.data + at, changes->lines.size - at);
-        at += (size_t)MAX(size, 0);
-        changes->error = size < 0 && errno != EINTR ? errno : 0;
+    if (changes->error == 0) {
+        changes->error = file_write_all(STDOUT_FILENO, buf_bytes(&changes->lines));
     }
     buf_clear_shrink(&changes->lines, 2 * OUTPUT_SIZE);
 }
@@ -192,15 +192,21 @@ static bool list(struct changes *changes)
     if (reply == NULL) {
         return false;
     }
+    struct arena arena;
+    arena_init(&arena, 4096);
     printf("%-40s %-9s %12s %17s %10s\n", "NAME", "KIND", "LAG (WRITES)", "WHOLE PARTITIONS",
            "AGE (S)");
     for (size_t i = 0; i < reply->elements; i++) {
         redisReply *const *fields = reply->element[i]->element;
         if (reply->element[i]->elements >= 5 && fields[0]->str != NULL && fields[1]->str != NULL) {
-            printf("%-40s %-9s %12lld %17lld %10lld\n", fields[0]->str, fields[1]->str,
+            const struct bytes name = {(const uint8_t *)fields[0]->str, fields[0]->len};
+            printf("%-40s %-9s %12lld %17lld %10lld\n",
+                   escape_text(&arena, name, ESCAPE_NAME, " \\"),
+                   escape_text(&arena, bytes_of(fields[1]->str), ESCAPE_NAME, " \\"),
                    fields[2]->integer, fields[3]->integer, fields[4]->integer / 1000);
         }
     }
+    arena_release(&arena);
     freeReplyObject(reply);
     return true;
 }

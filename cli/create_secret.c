@@ -1,10 +1,11 @@
 #include "cli/create_secret.h"
 
+#include "base/hex.h"
 #include "client/flags.h"
 #include "storage/directory.h"
+#include "storage/file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -20,9 +21,7 @@ void create_secret_text(char out[CREATE_SECRET_SIZE + 1])
     ssize_t size = getrandom(random, sizeof(random), 0);
 
     ASSERT(size == (ssize_t)sizeof(random));
-    for (size_t i = 0; i < sizeof(random); i++) {
-        snprintf(out + 2 * i, 3, "%02x", random[i]);
-    }
+    hex_encode(random, sizeof(random), out);
 }
 
 /* Return 0 or an errno value. */
@@ -36,12 +35,14 @@ static int create(const char *path)
     }
     create_secret_text(line);
     line[LINE_SIZE - 1] = '\n';
-    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    int fd = file_create(path, true /* appends */);
     if (fd < 0) {
         return errno;
     }
-    errno = ENOSPC; /* A short write does not set it. */
-    int error = write(fd, line, LINE_SIZE) == LINE_SIZE && fsync(fd) == 0 ? 0 : errno;
+    int error = file_write_all(fd, (struct bytes){(const uint8_t *)line, LINE_SIZE});
+    if (error == 0 && fsync(fd) != 0) {
+        error = errno;
+    }
     close(fd);
     return error != 0 ? error : directory_sync_parent(path);
 }
@@ -51,7 +52,7 @@ bool create_secret_file(const char *subcommand, const char *path)
     int error = create(path);
 
     return error == 0 ||
-           flags_refuse(subcommand, "%s cannot be written: %s", path, strerror(error));
+           flags_refuse(subcommand, "%s cannot be written: %s", path, file_error_text(error));
 }
 
 int create_secret_main(int count, char **arguments)

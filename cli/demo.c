@@ -10,6 +10,7 @@
 #include "node/io/config_file.h"
 #include "node/io/memory_budget.h"
 #include "node/io/server.h"
+#include "storage/file.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -77,10 +78,13 @@ static bool ports_are_free(const struct demo *demo)
 
 static bool make_directory(const char *path)
 {
-    if (mkdir(path, 0700) != 0 && errno != EEXIST) {
-        fprintf(stderr, "ringfort demo: cannot create %s: %s\n", path, strerror(errno));
+    int directory = file_open_directory(path, true /* creates */);
+
+    if (directory < 0) {
+        fprintf(stderr, "ringfort demo: cannot create %s: %s\n", path, file_error_text(errno));
         return false;
     }
+    (void)close(directory);
     return true;
 }
 
@@ -130,7 +134,7 @@ static bool write_configuration(const struct demo *demo, unsigned number)
         return false;
     }
     snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, number);
-    FILE *file = fopen(path, "we");
+    FILE *file = file_create_stream(path);
     if (file == NULL) {
         fprintf(stderr, "ringfort demo: %s cannot be written: %s\n", path, strerror(errno));
         return false;

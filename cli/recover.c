@@ -6,9 +6,13 @@
 #include "node/io/datadir.h"
 #include "storage/rocks.h"
 
+#include <errno.h>
+#include <grp.h>
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 struct recover {
     const char *directory; /* The argument of --data-dir; NULL to recover from lost members. */
@@ -205,13 +209,30 @@ static int accept_loss(struct commit_marker_file *file, struct commit_marker *co
     return error != 0 ? error : commit_marker_sync(file, 0);
 }
 
+/* RocksDB writes when it opens a store, and follows links. Root therefore continues as the owner of
+ * the store, which also leaves the new files usable for the node. Return false after printing an
+ * error. */
+static bool become_owner(const char *directory)
+{
+    char path[OPTIONS_TEXT_MAX + 16];
+    struct stat status;
+
+    snprintf(path, sizeof(path), "%s/store", directory);
+    if (geteuid() != 0 || (lstat(path, &status) != 0 && stat(directory, &status) != 0) ||
+        status.st_uid == 0) {
+        return true;
+    }
+    return (setgroups(0, NULL) == 0 && setgid(status.st_gid) == 0 && setuid(status.st_uid) == 0) ||
+           flags_refuse("recover", "run this as the owner of %s: %s", directory, strerror(errno));
+}
+
 static int recover_run(struct recover *recover)
 {
     struct commit_marker_file file;
     struct commit_marker commit_marker;
     bool is_found = false;
 
-    if (!open_store(recover) || !check_cluster(recover)) {
+    if (!become_owner(recover->directory) || !open_store(recover) || !check_cluster(recover)) {
         return 1;
     }
     int error = commit_marker_open(&file, recover->directory, &commit_marker, &is_found);

@@ -2,6 +2,7 @@
 
 #include "client/clock.h"
 #include "client/flags.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -55,7 +56,7 @@ void supervisor_release(struct supervisor *supervisor)
 NORETURN static void execute(const struct supervisor_command *command, pid_t parent)
 {
     if (command->log_path != NULL) {
-        int log = open(command->log_path, O_WRONLY | O_CREAT | O_APPEND, 0600);
+        int log = file_create(command->log_path, true /* appends */);
         int null = open("/dev/null", O_RDONLY);
         if (log < 0 || null < 0) {
             _exit(1);

@@ -1,5 +1,6 @@
 #include "config/parse.h"
 
+#include "base/escape.h"
 #include "base/redact.h"
 
 #include "config/address.h"
@@ -17,14 +18,9 @@ void parse_put_quoted(struct buf *error, const char *value)
 
     value = redact(value, value, shown);
     buf_put_u8(error, '\'');
-    for (size_t i = 0; value[i] != '\0'; i++) {
-        if (i == SHOWN_MAX) {
-            buf_printf(error, "...");
-            break;
-        }
-        buf_put_u8(error, isprint((unsigned char)value[i]) != 0 ? (uint8_t)value[i] : '?');
-    }
-    buf_put_u8(error, '\'');
+    escape_put(error, (struct bytes){(const uint8_t *)value, strnlen(value, SHOWN_MAX)},
+               ESCAPE_MASK, "");
+    buf_printf(error, strlen(value) > SHOWN_MAX ? "...'" : "'");
 }
 
 bool parse_digits(const char *text, size_t size, uint64_t *out)

@@ -1,6 +1,7 @@
 #include "config/secret.h"
 
 #include "base/hash.h"
+#include "base/hex.h"
 #include "config/options.h"
 #include "ring/host.h"
 #include "ring/membership/change_request.h"
@@ -56,9 +57,7 @@ void secret_sign_join(const struct options *options, enum secret which,
     }
     secret_sign(options, which, "join", buf_bytes(&text), mac);
     buf_release(&text);
-    for (size_t i = 0; i < sizeof(mac); i++) {
-        (void)snprintf(out + 2 * i, 3, "%02x", mac[i]);
-    }
+    hex_encode(mac, sizeof(mac), out);
 }
 
 bool secret_verify_join(const struct options *options, const struct change_request *join,

@@ -16,6 +16,11 @@ enum { DIRECTORY_MODE = 0700 };
 
 int directory_sync_parent(const char *path)
 {
+    return directory_sync_parent_at(AT_FDCWD, path);
+}
+
+int directory_sync_parent_at(int directory, const char *path)
+{
     char text[PATH_MAX];
     if (MUTANT(disk_directory_unsynced)) {
         return 0;
@@ -23,7 +28,7 @@ int directory_sync_parent(const char *path)
     if (snprintf(text, sizeof(text), "%s", path) >= (int)sizeof(text)) {
         return ENAMETOOLONG;
     }
-    int fd = open(dirname(text), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = openat(directory, dirname(text), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return errno;
     }

@@ -8,6 +8,8 @@
 
 /* Call fsync(2) on the parent directory of `path`. Return 0 or an errno value. */
 MUST_CHECK int directory_sync_parent(const char *path);
+/* Do the same for a path that is relative to the descriptor `directory`. */
+MUST_CHECK int directory_sync_parent_at(int directory, const char *path);
 /* Create `path` and any missing parents with mode 0700, like mkdir -p. Sync the entry of every
  * component, including existing ones, which a crashed process may have left unsynced. Return 0 or
  * an errno value; ENOTDIR means that a component is not a directory. */

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "storage/directory.h"
+#include "storage/file.h"
 #include "storage/rocks_log.h"
 
 enum {
@@ -154,25 +155,13 @@ bool rocks_manifest_is_first(const char *directory)
 
 int rocks_manifest_set_current(const char *directory, const char *path)
 {
-    char made[PATH_MAX], current[PATH_MAX];
-    const char *name = strrchr(path, '/') + 1;
+    char current[PATH_MAX], line[NAME_MAX + 2];
 
-    /* RocksDB deletes leftover *.dbtmp files. */
-    if (snprintf(made, sizeof(made), "%s/000000.dbtmp", directory) >= (int)sizeof(made) ||
-        snprintf(current, sizeof(current), "%s/CURRENT", directory) >= (int)sizeof(current)) {
+    if (snprintf(current, sizeof(current), "%s/CURRENT", directory) >= (int)sizeof(current)) {
         return ENAMETOOLONG;
     }
-    int fd = open(made, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
-    if (fd < 0) {
-        return errno;
-    }
-    int size = dprintf(fd, "%s\n", name);
-    int error = size < 0 || fsync(fd) != 0 ? errno : 0;
-    close(fd);
-    if (error == 0 && rename(made, current) != 0) {
-        error = errno;
-    }
-    return error != 0 ? error : directory_sync_parent(current);
+    snprintf(line, sizeof(line), "%s\n", strrchr(path, '/') + 1);
+    return file_replace(current, bytes_of(line));
 }
 
 static int copy_file(const char *from, const char *to)
@@ -185,9 +174,7 @@ static int copy_file(const char *from, const char *to)
 
     while (error == 0 && size > 0) {
         size = read(in, part, sizeof(part));
-        if (size < 0 || (size > 0 && write(out, part, (size_t)size) != size)) {
-            error = errno == 0 ? EIO : errno;
-        }
+        error = size < 0 ? errno : file_write_all(out, (struct bytes){part, (size_t)size});
     }
     if (error == 0 && fsync(out) != 0) {
         error = errno;

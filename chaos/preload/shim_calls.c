@@ -461,11 +461,17 @@ int link(const char *from, const char *to)
                : (int)syscall(SYS_linkat, AT_FDCWD, from, AT_FDCWD, to, 0);
 }
 
-int unlink(const char *given)
+int unlinkat(int at, const char *given, int flags)
 {
     char path[PATH_MAX];
-    return shim_is_watched(AT_FDCWD, given, path) ? name_call("unlink", SHIM_UNLINK, path, NULL, 0)
-                                                  : (int)syscall(SYS_unlinkat, AT_FDCWD, given, 0);
+    return flags == 0 && shim_is_watched(at, given, path)
+               ? name_call("unlink", SHIM_UNLINK, path, NULL, 0)
+               : (int)syscall(SYS_unlinkat, at, given, flags);
+}
+
+int unlink(const char *given)
+{
+    return unlinkat(AT_FDCWD, given, 0);
 }
 
 int mkdir(const char *given, mode_t mode)

@@ -2,6 +2,7 @@
 #include "cli/backup/child.h"
 
 #include "cli/backup/scratch.h"
+#include "storage/file.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -25,7 +26,7 @@ void child_init(struct child *child, struct bytes input)
                             .output = memfd_create("output", MFD_CLOEXEC),
                             .messages = memfd_create("messages", MFD_CLOEXEC)};
     if (child->input < 0 || child->output < 0 || child->messages < 0 ||
-        !file_write_all(child->input, input)) {
+        file_write_all(child->input, input) != 0) {
         (void)fail(child, "create a file in memory");
         child_release(child);
     }

@@ -1,6 +1,7 @@
 /* cli/backup/converter.c - turns stored records into the values that clients see. */
 #include "cli/backup/converter.h"
 
+#include "base/escape.h"
 #include "cli/backup/scratch.h"
 #include "quorum/record/elements.h"
 #include "quorum/record/key.h"
@@ -57,14 +58,16 @@ void converter_free(struct converter *converter)
 void value_report(const char *subcommand, struct progress *progress, uint64_t database,
                   struct bytes key, const char *text)
 {
+    struct buf name;
+
+    buf_init(&name, SIZE_MAX);
+    escape_put(&name, (struct bytes){key.data, MIN(key.size, (size_t)QUOTED_SIZE_MAX)},
+               ESCAPE_BINARY, "\"\\");
+    buf_put_u8(&name, '\0');
     progress_clear(progress);
-    fprintf(stderr, "ringfort %s: database %" PRIu64 ", key \"", subcommand, database);
-    for (size_t i = 0; i < MIN(key.size, (size_t)QUOTED_SIZE_MAX); i++) {
-        uint8_t byte = key.data[i];
-        fprintf(stderr, byte < ' ' || byte > '~' || byte == '"' || byte == '\\' ? "\\x%02x" : "%c",
-                byte);
-    }
-    fprintf(stderr, "%s\": %s\n", key.size > QUOTED_SIZE_MAX ? "..." : "", text);
+    fprintf(stderr, "ringfort %s: database %" PRIu64 ", key \"%s%s\": %s\n", subcommand, database,
+            (const char *)name.data, key.size > QUOTED_SIZE_MAX ? "..." : "", text);
+    buf_release(&name);
 }
 
 bool value_omissions_report(const char *subcommand, struct value_omissions omissions)

@@ -3,6 +3,7 @@
 #include "cli/bulk/rdb_writer.h"
 #include "client/interrupt.h"
 #include "redis/types/generic/export.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -41,7 +42,7 @@ static bool check_file(struct dump *dump, int error)
     progress_clear(dump->progress);
     if (error != 0) {
         fprintf(stderr, "ringfort %s: cannot write %s: %s\n", dump->options->cluster.subcommand,
-                dump->options->data_path, strerror(error));
+                dump->options->data_path, file_error_text(error));
     }
     return error == 0;
 }

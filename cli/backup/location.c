@@ -2,6 +2,7 @@
  */
 #include "cli/backup/location.h"
 
+#include "base/escape.h"
 #include "base/hash.h"
 #include "base/redact.h"
 #include "cli/backup/child.h"
@@ -9,8 +10,8 @@
 #include "client/clock.h"
 #include "client/interrupt.h"
 #include "client/retry.h"
+#include "storage/file.h"
 
-#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -468,20 +469,29 @@ static bool await_lock(const struct location *location)
     return is_locked;
 }
 
+/* Open the directory for changes. Return false with errno set. */
+static bool open_directory(struct location *location)
+{
+    int found = file_open_directory(location->path, false /* creates */);
+
+    if (found >= 0) {
+        location->directory = openat(found, ".", O_RDONLY | O_CLOEXEC);
+        (void)close(found);
+    }
+    return location->directory >= 0;
+}
+
 bool location_begin_writing(struct location *location, bool waits)
 {
-    const char *name = location->path;
-
     if (location->remote != NULL) {
         return true;
     }
-    bool is_created = mkdir(name, 0700) == 0;
-    if (!is_created && errno != EEXIST) {
+    bool is_created = !open_directory(location) && errno == ENOENT;
+    if (is_created && mkdir(location->path, 0700) != 0 && errno != EEXIST) {
         return fail(location, "create", "", strerror(errno));
     }
-    location->directory = open(name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (location->directory < 0) {
-        return fail(location, "use", "", strerror(errno));
+    if (location->directory < 0 && !open_directory(location)) {
+        return fail(location, "use", "", file_error_text(errno));
     }
     bool is_taken = flock(location->directory, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
     if (is_taken && waits) {
@@ -504,8 +514,7 @@ bool location_begin_marking(struct location *location)
     if (location->remote != NULL || location->directory >= 0) {
         return true;
     }
-    location->directory = open(location->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return location->directory >= 0 || fail(location, "use", "", strerror(errno));
+    return open_directory(location) || fail(location, "use", "", file_error_text(errno));
 }
 
 uint64_t location_stored_size(const struct location *location)
@@ -539,25 +548,14 @@ static void give_to_service(int directory, int file)
 
 static bool put_in_directory(struct location *location, const char *name, struct bytes contents)
 {
-    int directory = location->directory;
-    char temporary[NAME_MAX + 1];
+    struct file_draft draft;
+    int error = file_draft_begin(&draft, location->directory, name, ".tmp");
 
-    snprintf(temporary, sizeof(temporary), "%s.tmp", name);
-    (void)unlinkat(directory, temporary, 0); /* Others may have planted a link or a FIFO there. */
-    int file = openat(directory, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (file >= 0) {
-        give_to_service(directory, file);
+    if (error == 0) {
+        give_to_service(location->directory, draft.fd);
+        error = file_draft_end(&draft, file_write_all(draft.fd, contents), true /* syncs */);
     }
-    bool is_ok = file >= 0 && file_write_all(file, contents) && fsync(file) == 0 &&
-                 renameat(directory, temporary, directory, name) == 0;
-    if (!is_ok) {
-        (void)fail(location, "write", name, strerror(errno));
-        (void)unlinkat(directory, temporary, 0);
-    }
-    if (file >= 0) {
-        (void)close(file);
-    }
-    return is_ok;
+    return error == 0 || fail(location, "write", name, strerror(error));
 }
 
 /* Wait until at most `count` files are being stored, or one has failed. */
@@ -641,13 +639,8 @@ bool location_delete(struct location *location, const char *const *names, size_t
 
 static void add_file(struct buf *files, struct arena *arena, const char *name, uint64_t size)
 {
-    char *shown = arena_printf(arena, "%s", name);
+    const char *shown = escape_text(arena, bytes_of(name), ESCAPE_MASK, "");
 
-    for (char *at = shown; *at != '\0'; at++) {
-        if (!isprint((uint8_t)*at)) {
-            *at = '?';
-        }
-    }
     buf_put(files, &(struct location_file){shown, size}, sizeof(struct location_file));
 }
 

@@ -1,6 +1,7 @@
 /* cli/backup/restore.c - loads a snapshot of a backup, or a part of it, into a cluster. */
 #include "cli/backup/restore.h"
 
+#include "base/hex.h"
 #include "cli/backup/manifest.h"
 #include "cli/backup/settings.h"
 #include "cli/backup/survey.h"
@@ -402,11 +403,9 @@ static bool is_same_cluster(struct restore *restore)
 {
     const struct manifest *manifest = restore_point_manifest(restore->point);
     const char *id = loader_data_id(restore->loader);
-    char text[2 * MANIFEST_CLUSTER_ID_SIZE + 1] = "";
+    char text[2 * MANIFEST_CLUSTER_ID_SIZE + 1];
 
-    for (size_t i = 0; i < MANIFEST_CLUSTER_ID_SIZE; i++) {
-        snprintf(text + 2 * i, sizeof("ff"), "%02x", manifest->cluster_id[i]);
-    }
+    hex_encode(manifest->cluster_id, MANIFEST_CLUSTER_ID_SIZE, text);
     return id[0] == '\0' || strcmp(id, text) == 0;
 }
 

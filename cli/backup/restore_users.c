@@ -1,6 +1,7 @@
 /* cli/backup/restore_users.c - gives a cluster the users of a snapshot. */
 #include "cli/backup/restore_users.h"
 
+#include "base/escape.h"
 #include "base/hash.h"
 #include "base/map.h"
 
@@ -21,14 +22,8 @@ struct users {
 
 const char *restore_printable(struct bytes name, struct arena *arena)
 {
-    size_t size = MIN(name.size, (size_t)NAME_SHOWN_MAX);
-    char *text = arena_alloc(arena, size + 1);
-
-    for (size_t i = 0; i < size; i++) {
-        text[i] = (char)(name.data[i] < ' ' || name.data[i] == 0x7f ? '?' : name.data[i]);
-    }
-    text[size] = '\0';
-    return text;
+    name.size = MIN(name.size, (size_t)NAME_SHOWN_MAX);
+    return escape_text(arena, name, ESCAPE_NAME, "");
 }
 
 /* Return the bytes of `*rest` before the first `separator`, and remove them and the separator. */

@@ -1,6 +1,8 @@
 /* cli/backup/scratch.c - bytes that move from memory to a temporary file when they become many. */
 #include "cli/backup/scratch.h"
 
+#include "storage/file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -38,18 +40,15 @@ void scratch_release(struct scratch *scratch)
 /* Write the bytes in memory to the file, and then `more`. */
 static void move_to_file(struct scratch *scratch, struct bytes more)
 {
-    char path[PATH_MAX];
-
     if (scratch->file < 0 && scratch->error == 0) {
-        snprintf(path, sizeof(path), "%s/ringfort-XXXXXX", scratch_directory());
-        scratch->file = mkostemp(path, O_CLOEXEC);
-        if (scratch->file < 0 || unlink(path) != 0) {
-            scratch->error = errno;
-        }
+        scratch->file = file_create_temporary(scratch_directory());
+        scratch->error = scratch->file < 0 ? errno : 0;
     }
-    if (scratch->error == 0 && !(file_write_all(scratch->file, buf_bytes(&scratch->memory)) &&
-                                 file_write_all(scratch->file, more))) {
-        scratch->error = errno;
+    if (scratch->error == 0) {
+        scratch->error = file_write_all(scratch->file, buf_bytes(&scratch->memory));
+    }
+    if (scratch->error == 0) {
+        scratch->error = file_write_all(scratch->file, more);
     }
     buf_clear(&scratch->memory);
 }
@@ -81,18 +80,6 @@ bool scratch_finish(struct scratch *scratch, struct bytes *out)
     (void)close(scratch->file); /* A long chain has more files than a process has descriptors. */
     scratch->file = -1;
     *out = scratch->mapping = (struct bytes){data, scratch->size};
-    return true;
-}
-
-bool file_write_all(int file, struct bytes bytes)
-{
-    for (size_t at = 0; at < bytes.size;) {
-        ssize_t size = write(file, bytes.data + at, bytes.size - at);
-        if (size < 0) {
-            return false;
-        }
-        at += (size_t)size;
-    }
     return true;
 }
 

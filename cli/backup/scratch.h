@@ -26,8 +26,6 @@ void scratch_append(struct scratch *scratch, struct bytes bytes);
  * false with errno set if the file could not be written. */
 MUST_CHECK bool scratch_finish(struct scratch *scratch, struct bytes *out);
 
-/* Write all of `bytes` to a file descriptor. Return false with errno set. */
-MUST_CHECK bool file_write_all(int file, struct bytes bytes);
 /* Replace `out` by at most `size_max` bytes of a regular file, from `offset` on. Return false with
  * errno set. */
 MUST_CHECK bool file_read(int file, uint64_t offset, uint64_t size_max, struct buf *out);

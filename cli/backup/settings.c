@@ -2,6 +2,7 @@
 #include "cli/backup/settings.h"
 
 #include "base/arena.h"
+#include "base/escape.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/loader.h"
 #include "config/cluster_settings.h"
@@ -101,7 +102,7 @@ static uint32_t find_differences(struct bytes list, struct options *wanted, stru
                 value[0] == '\0' || value[strspn(value, PLAIN_CHARACTERS)] != '\0' ? "'" : "";
             printf("%s    CONFIG SET %s %s%s%s\n",
                    count == 0 ? "These settings of the snapshot differ from the cluster's:\n" : "",
-                   key, quote, value, quote);
+                   key, quote, escape_text(arena, bytes_of(value), ESCAPE_NAME, "'"), quote);
             words[count++] = bytes_of(key);
             words[count++] = bytes_of(value);
         }

@@ -1,5 +1,6 @@
 #include "cli/bench/results.h"
 
+#include "base/escape.h"
 #include "base/json.h"
 
 static const double PERCENTILES[] = {50, 90, 99, 99.9, 99.99};
@@ -35,12 +36,8 @@ void results_add(struct results *results, enum workload_operation operation, uin
 /* Copy a server's text so that it is safe on a terminal. */
 static void copy_printable(char *to, size_t size, const char *from)
 {
-    size_t i = 0;
-
-    for (; i + 1 < size && from[i] != '\0'; i++) {
-        to[i] = from[i] >= ' ' && from[i] <= '~' ? from[i] : '?';
-    }
-    to[i] = '\0';
+    snprintf(to, size, "%s", from);
+    escape_message(to, "");
 }
 
 void results_add_errors(struct results *results, const char *message, uint64_t count)

@@ -1,7 +1,8 @@
 #include "cli/bug_report/archive.h"
 
+#include "storage/file.h"
+
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -38,7 +39,7 @@ static void put(struct archive *archive, const void *data, size_t size)
 
 int archive_open(struct archive *archive, const char *path)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = file_create(path, false /* appends */);
 
     if (fd < 0) {
         return errno;

@@ -1,6 +1,7 @@
 /* cli/bulk/loader.c - writes many commands to a cluster, pipelined over all its nodes. */
 #include "cli/bulk/loader.h"
 
+#include "base/escape.h"
 #include "base/list.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/key_sample.h"
@@ -125,11 +126,7 @@ static void print(struct loader *loader, const char *format, va_list arguments)
     char text[4096];
 
     vsnprintf(text, sizeof(text), format, arguments);
-    for (char *at = text; *at != '\0'; at++) {
-        if ((uint8_t)*at < ' ' && *at != '\n') {
-            *at = '?';
-        }
-    }
+    escape_message(text, "\n");
     progress_clear(&loader->progress);
     fprintf(stderr, "ringfort %s: %s\n", loader->options.subcommand, text);
 }
@@ -168,17 +165,17 @@ void loader_stop(struct loader *loader, const char *format, ...)
 /* The key is quoted as redis-cli accepts it. */
 void loader_warn_key(struct loader *loader, uint64_t database, struct bytes key, const char *text)
 {
-    char name[4 * KEY_SHOWN_MAX + 1] = "", *at = name;
+    struct buf name;
 
-    for (size_t i = 0; i < key.size && i < KEY_SHOWN_MAX; i++) {
-        uint8_t byte = key.data[i];
-        bool is_plain = byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\';
-        at += snprintf(at, sizeof("\\xff"), is_plain ? "%c" : "\\x%02x", byte);
-    }
+    buf_init(&name, SIZE_MAX);
+    escape_put(&name, (struct bytes){key.data, MIN(key.size, (size_t)KEY_SHOWN_MAX)}, ESCAPE_BINARY,
+               "\"\\");
+    buf_put_u8(&name, '\0');
     progress_clear(&loader->progress);
     fprintf(stderr, "ringfort %s: database %" PRIu64 ", key \"%s\"%s: %s\n",
-            loader->options.subcommand, database, name, key.size > KEY_SHOWN_MAX ? "..." : "",
-            text);
+            loader->options.subcommand, database, (const char *)name.data,
+            key.size > KEY_SHOWN_MAX ? "..." : "", text);
+    buf_release(&name);
 }
 
 void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,

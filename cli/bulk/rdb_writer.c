@@ -5,6 +5,7 @@
 #include "redis/rdb/file.h"
 #include "redis/rdb/payload.h"
 #include "storage/directory.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,10 +17,8 @@
 enum { BUFFER_SIZE = 1 << 20 };
 
 struct rdb_writer {
-    char path[PATH_MAX], temporary_path[PATH_MAX];
-    int file;
-    int error; /* The errno of the first failure. */
-    bool is_renamed;
+    struct file_draft draft; /* Its directory belongs to the writer. */
+    int error;               /* The errno of the first failure. */
     enum rdb_dialect dialect;
     unsigned database; /* Of the last key; UINT_MAX before the first one. */
     struct buf buffer;
@@ -30,15 +29,18 @@ struct rdb_writer {
 
 struct rdb_writer *rdb_writer_new(const char *path)
 {
-    struct rdb_writer *writer = mem_alloc_zero(1, sizeof(*writer));
+    const char *name;
+    char suffix[32];
+    int directory = file_open_parent(path, false /* creates */, &name);
 
-    snprintf(writer->path, PATH_MAX, "%s", path);
-    errno = ENAMETOOLONG;
-    writer->file = snprintf(writer->temporary_path, PATH_MAX, "%s.tmp-XXXXXX", path) >= PATH_MAX
-                       ? -1
-                       : mkostemp(writer->temporary_path, O_CLOEXEC);
-    if (writer->file < 0) {
-        int error = errno;
+    if (directory < 0) {
+        return NULL;
+    }
+    struct rdb_writer *writer = mem_alloc_zero(1, sizeof(*writer));
+    snprintf(suffix, sizeof(suffix), ".tmp-%d", (int)getpid());
+    int error = file_draft_begin(&writer->draft, directory, name, suffix);
+    if (error != 0) {
+        (void)close(directory);
         mem_free(writer);
         errno = error;
         return NULL;
@@ -54,10 +56,10 @@ void rdb_writer_free(struct rdb_writer *writer)
     if (writer == NULL) {
         return;
     }
-    (void)close(writer->file);
-    if (!writer->is_renamed) {
-        (void)unlink(writer->temporary_path);
+    if (writer->draft.fd >= 0) {
+        (void)!file_draft_end(&writer->draft, ECANCELED, false /* syncs */);
     }
+    (void)close(writer->draft.directory);
     buf_release(&writer->buffer);
     mem_free(writer);
 }
@@ -66,13 +68,8 @@ static void write_bytes(struct rdb_writer *writer, struct bytes bytes)
 {
     writer->crc = crc64_update(writer->crc, bytes);
     writer->written_size += bytes.size;
-    for (size_t at = 0; at < bytes.size && writer->error == 0;) {
-        ssize_t size = write(writer->file, bytes.data + at, bytes.size - at);
-        if (size >= 0) {
-            at += (size_t)size;
-        } else if (errno != EINTR) {
-            writer->error = errno;
-        }
+    if (writer->error == 0) {
+        writer->error = file_write_all(writer->draft.fd, bytes);
     }
 }
 
@@ -111,8 +108,8 @@ void rdb_writer_cancel_key(struct rdb_writer *writer)
     flush(writer);
     writer->written_size = writer->key_at;
     writer->crc = writer->key_crc;
-    if (writer->error == 0 && (ftruncate(writer->file, (off_t)writer->key_at) != 0 ||
-                               lseek(writer->file, 0, SEEK_END) < 0)) {
+    if (writer->error == 0 && (ftruncate(writer->draft.fd, (off_t)writer->key_at) != 0 ||
+                               lseek(writer->draft.fd, 0, SEEK_END) < 0)) {
         writer->error = errno;
     }
 }
@@ -158,7 +155,7 @@ static void replace_header(struct rdb_writer *writer)
                           crc64_update(0, (struct bytes){headers->data + size, size});
     writer->crc ^= crc64_append_zeros(difference, writer->written_size - size);
     errno = EIO; /* For a short write. */
-    if (writer->error == 0 && pwrite(writer->file, headers->data, size, 0) != (ssize_t)size) {
+    if (writer->error == 0 && pwrite(writer->draft.fd, headers->data, size, 0) != (ssize_t)size) {
         writer->error = errno;
     }
     buf_clear(headers);
@@ -172,12 +169,7 @@ int rdb_writer_finish(struct rdb_writer *writer)
     }
     rdb_file_put_end(&writer->buffer, writer->crc);
     flush(writer);
-    if (writer->error != 0) {
-        return writer->error;
-    }
-    if (fsync(writer->file) != 0 || rename(writer->temporary_path, writer->path) != 0) {
-        return errno;
-    }
-    writer->is_renamed = true;
-    return directory_sync_parent(writer->path);
+    int error = file_draft_end(&writer->draft, writer->error, true /* syncs */);
+    return error != 0 ? error
+                      : directory_sync_parent_at(writer->draft.directory, writer->draft.name);
 }

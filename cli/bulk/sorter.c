@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/heap.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -139,12 +140,10 @@ static uint32_t checksum_of(const struct header *header, const uint8_t *item)
 
 static bool open_file(struct sorter *sorter)
 {
-    char path[PATH_MAX];
     struct statvfs space;
 
-    snprintf(path, sizeof(path), "%s/ringfort-sort-XXXXXX", sorter->options.directory);
-    sorter->file = mkostemp(path, O_CLOEXEC);
-    if (sorter->file < 0 || unlink(path) != 0 || fstatvfs(sorter->file, &space) != 0) {
+    sorter->file = file_create_temporary(sorter->options.directory);
+    if (sorter->file < 0 || fstatvfs(sorter->file, &space) != 0) {
         return false;
     }
     sorter->file_size_max = (uint64_t)space.f_bavail * space.f_frsize / 2;

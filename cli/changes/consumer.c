@@ -11,6 +11,7 @@
 #include "redis/rdb/payload.h"
 #include "redis/resp/spec.h"
 #include "ring/slot.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>
@@ -408,7 +409,7 @@ static void set_position(struct consumer *consumer, struct bytes token)
             consumer,
             "warning: the position cannot be saved in XDG_STATE_HOME or ~/.local/state, so "
             "a later run will not notice if the cluster has gone back in time",
-            strerror(errno));
+            file_error_text(errno));
     }
 }
 

@@ -1,13 +1,13 @@
 #include "cli/changes/position.h"
 
 #include "base/hash.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 /* Some service managers do not set HOME. */
@@ -53,35 +53,25 @@ bool position_load(const struct position *position, struct buf *token)
     return true;
 }
 
-static void make_parents(char *path)
-{
-    for (char *slash = path; (slash = strchr(slash + 1, '/')) != NULL;) {
-        *slash = '\0';
-        (void)mkdir(path, 0700);
-        *slash = '/';
-    }
-}
-
 bool position_save(const struct position *position, struct bytes token)
 {
-    char temporary[sizeof(position->path) + sizeof(".new")];
+    struct file_draft draft;
+    const char *name;
 
-    if (position->path[0] == '\0') {
-        errno = ENOENT;
+    errno = ENOENT;
+    int directory = position->path[0] == '\0'
+                        ? -1
+                        : file_open_parent(position->path, true /* creates */, &name);
+    if (directory < 0) {
         return false;
     }
-    snprintf(temporary, sizeof(temporary), "%s.new", position->path);
-    FILE *file = fopen(temporary, "wbe");
-    if (file == NULL && errno == ENOENT) {
-        make_parents(temporary);
-        file = fopen(temporary, "wbe");
+    int error = file_draft_begin(&draft, directory, name, ".new");
+    if (error == 0) {
+        error = file_draft_end(&draft, file_write_all(draft.fd, token), false /* syncs */);
     }
-    if (file == NULL) {
-        return false;
-    }
-    bool is_written = token.size == 0 || fwrite(token.data, token.size, 1, file) == 1;
-    is_written = fclose(file) == 0 && is_written;
-    return is_written && rename(temporary, position->path) == 0;
+    (void)close(directory);
+    errno = error;
+    return error == 0;
 }
 
 void position_delete(const struct position *position)

@@ -1,6 +1,8 @@
 /* cli/import/spool.c - a queue of bytes in a temporary file. */
 #include "cli/import/spool.h"
 
+#include "storage/file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -12,11 +14,8 @@ enum { FREE_STEP_SIZE = 16 << 20 };
 
 bool spool_open(struct spool *spool, const char *directory)
 {
-    char path[PATH_MAX];
-
-    snprintf(path, sizeof(path), "%s/ringfort-import-XXXXXX", directory);
-    *spool = (struct spool){.file = mkostemp(path, O_CLOEXEC)};
-    return spool->file >= 0 && unlink(path) == 0;
+    *spool = (struct spool){.file = file_create_temporary(directory)};
+    return spool->file >= 0;
 }
 
 void spool_close(struct spool *spool)
@@ -29,14 +28,11 @@ void spool_close(struct spool *spool)
 
 bool spool_write(struct spool *spool, struct bytes bytes)
 {
-    for (size_t at = 0; at < bytes.size;) {
-        ssize_t size = pwrite(spool->file, bytes.data + at, bytes.size - at, (off_t)spool->end);
-        if (size < 0) {
-            return false;
-        }
-        at += (size_t)size;
-        spool->end += (size_t)size;
+    if (lseek(spool->file, (off_t)spool->end, SEEK_SET) < 0 ||
+        file_write_all(spool->file, bytes) != 0) {
+        return false;
     }
+    spool->end += bytes.size;
     return true;
 }
 

@@ -1,5 +1,6 @@
 #include "node/cluster/view_cache.h"
 
+#include "base/hex.h"
 #include "base/time_units.h"
 #include "config/address.h"
 #include "keyspace/membership.h"
@@ -45,13 +46,9 @@ static void split_address(const char *address, char host[128], uint16_t *port)
 /* The id that clients see is the node id followed by the store epoch plus 1, in hexadecimal. */
 static void format_id(const struct member_entry *member, uint32_t epoch, char out[41])
 {
-    static const char HEX[] = "0123456789abcdef";
+    static const uint8_t UNKNOWN[NODE_ID_SIZE];
 
-    for (unsigned i = 0; i < NODE_ID_SIZE; i++) {
-        uint8_t byte = member->id_known ? member->id[i] : 0;
-        out[i * 2] = HEX[byte >> 4];
-        out[i * 2 + 1] = HEX[byte & 15];
-    }
+    hex_encode(member->id_known ? member->id : UNKNOWN, NODE_ID_SIZE, out);
     (void)snprintf(out + 32, 9, "%08x", member->id_known ? 1 + epoch : 0U);
 }
 

@@ -1,8 +1,8 @@
 #include "node/http/console.h"
 
+#include "base/hex.h"
 #include "base/json.h"
 
-#include <openssl/crypto.h>
 #include <stdio.h>
 
 enum {
@@ -32,15 +32,8 @@ static bool parse_hex(struct arena *arena, const char *hex, struct bytes *out)
     size_t size = strlen(hex) / 2;
     uint8_t *bytes = arena_alloc(arena, size + 1);
 
-    if (hex[strspn(hex, "0123456789abcdefABCDEF")] != '\0' || hex[2 * size] != '\0') {
-        return false;
-    }
-    for (size_t i = 0; i < size; i++) {
-        bytes[i] = (uint8_t)(OPENSSL_hexchar2int((uint8_t)hex[2 * i]) << 4 |
-                             OPENSSL_hexchar2int((uint8_t)hex[2 * i + 1]));
-    }
     *out = (struct bytes){bytes, size};
-    return true;
+    return hex_decode(bytes_of(hex), bytes);
 }
 
 static char *body_text(struct exchange *exchange)

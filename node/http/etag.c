@@ -1,16 +1,14 @@
 #include "node/http/etag.h"
 
 #include "base/hash.h"
-
-#include <inttypes.h>
+#include "base/hex.h"
 
 const char *etag_of(struct arena *arena, struct bytes value)
 {
     uint8_t hash[32];
 
     hash_sha256(value, hash);
-    return arena_printf(arena, "\"%016" PRIx64 "%016" PRIx64 "\"", be64_at(hash),
-                        be64_at(hash + 8));
+    return arena_printf(arena, "\"%s\"", hex_text(arena, hash, 16));
 }
 
 /* Read the next tag of a list, with its quotes. Return false at the end or at anything else. */

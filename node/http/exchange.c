@@ -1,5 +1,6 @@
 #include "node/http/exchange.h"
 
+#include "base/hex.h"
 #include "base/json.h"
 #include "redis/session/login.h"
 
@@ -19,8 +20,9 @@ static bool percent_decode(struct arena *arena, const char *text, struct bytes *
     for (; *text != '\0'; text++) {
         if (*text != '%') {
             data[out->size++] = (uint8_t)*text;
-        } else if (isxdigit((uint8_t)text[1]) && isxdigit((uint8_t)text[2])) {
-            data[out->size++] = (uint8_t)strtoul((char[]){text[1], text[2], '\0'}, NULL, 16);
+        } else if (text[1] != '\0' &&
+                   hex_decode((struct bytes){(const uint8_t *)text + 1, 2}, data + out->size)) {
+            out->size++;
             text += 2;
         } else {
             return false;

@@ -2,6 +2,7 @@
 
 #include "node/io/commit_shm.h"
 #include "storage/directory.h"
+#include "storage/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -37,15 +38,8 @@ static bool read_text(const char *data_dir, const char *name, char out[TEXT_SIZE
 static void write_text(const char *data_dir, const char *name, const char *text)
 {
     char path[PATH_SIZE];
-    int fd = open(path_of(data_dir, name, path), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 
-    if (fd < 0) {
-        return;
-    }
-    if (write(fd, text, strlen(text)) < 0 || fsync(fd) != 0 || directory_sync_parent(path) != 0) {
-        (void)unlink(path);
-    }
-    close(fd);
+    (void)!file_replace(path_of(data_dir, name, path), bytes_of(text));
 }
 
 enum departure departure_of(const char *data_dir, const char *rejoin_id)

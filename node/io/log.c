@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/escape.h"
 #include "base/hash.h"
 #include "base/json.h"
 #include "base/time_units.h"
@@ -140,39 +141,11 @@ static bool is_repeated(struct log *log, enum log_level level, const char *text)
     return false;
 }
 
-/* Return the size of the printable UTF-8 character at `at`, or 0 for a control character, a line
- * separator, a change of text direction, or a byte that is not valid UTF-8 (RFC 3629). */
-static size_t printable_size(const unsigned char *at)
-{
-    static const uint32_t CODE_MIN[] = {[2] = 0xa0, [3] = 0x800, [4] = 0x10000};
-
-    if (at[0] < 0xc0 || at[0] > 0xf4) {
-        return at[0] >= ' ' && at[0] <= '~' ? 1 : 0;
-    }
-    size_t size = at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
-    uint32_t code = at[0] & (0x7fU >> size);
-    for (size_t i = 1; i < size; i++) {
-        if ((at[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-        code = code << 6 | (at[i] & 0x3fU);
-    }
-    bool is_valid = code >= CODE_MIN[size] && code <= 0x10ffff && (code < 0xd800 || code > 0xdfff);
-    bool is_layout = (code >= 0x2028 && code <= 0x202e) || (code >= 0x2066 && code <= 0x2069);
-    return is_valid && !is_layout ? size : 0;
-}
-
 PRINTF_LIKE(2, 0)
 static void format_text(char text[LOG_LINE_MAX], const char *format, va_list arguments)
 {
     vsnprintf(text, LOG_LINE_MAX, format, arguments);
-    for (size_t i = 0; text[i] != '\0';) {
-        size_t size = printable_size((const unsigned char *)text + i);
-        if (size == 0) {
-            text[i] = '?';
-        }
-        i += MAX(size, (size_t)1);
-    }
+    escape_message(text, "");
 }
 
 void log_line(struct log *log, enum log_level level, const char *format, ...)

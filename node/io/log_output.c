@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -11,6 +10,7 @@
 
 #include "base/abort.h"
 #include "base/time_units.h"
+#include "storage/file.h"
 
 /* A failed assertion or allocation reports through this module. Nothing here may therefore assert
  * or allocate while it holds the mutex. */
@@ -35,21 +35,6 @@ static uint64_t now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NS_PER_MS;
 }
 
-static void write_all(int fd, const uint8_t *data, size_t size)
-{
-    while (size > 0) {
-        ssize_t written = write(fd, data, size);
-        if (written > 0) {
-            data += written;
-            size -= (size_t)written;
-        } else if (written < 0 && errno == EAGAIN) { /* Another process has set O_NONBLOCK. */
-            (void)poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, -1 /* timeout */);
-        } else if (written == 0 || errno != EINTR) {
-            return; /* A write error cannot be reported anywhere. */
-        }
-    }
-}
-
 /* Write the oldest line. The caller holds the mutex, which is released during the write. */
 static void write_next_line(void)
 {
@@ -62,7 +47,7 @@ static void write_next_line(void)
         size++;
     } while (line[size - 1] != '\n' && size < MIN(sizeof(line), queue.size));
     pthread_mutex_unlock(&mutex);
-    write_all(fd, line, size);
+    (void)!file_write_all(fd, (struct bytes){line, size}); /* An error cannot be reported. */
     pthread_mutex_lock(&mutex);
     queue.size -= size;
     queue.start = queue.size == 0 ? 0 : (queue.start + size) % LOG_OUTPUT_SIZE;

@@ -1,5 +1,6 @@
 #include "node/io/process.h"
 
+#include "base/hex.h"
 #include "base/time_units.h"
 #include "node/io/http.h"
 
@@ -29,23 +30,19 @@ enum {
 
 void process_boot_id(uint8_t out[16])
 {
-    char text[64] = "";
-    unsigned digits = 0;
+    uint8_t digits[32];
+    size_t count = 0;
     FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
-    memset(out, 0, 16);
+
     if (file != NULL) {
-        if (fgets(text, sizeof(text), file) == NULL) {
-            text[0] = '\0';
+        for (int next; count < sizeof(digits) && (next = fgetc(file)) != EOF;) {
+            digits[count] = (uint8_t)next;
+            count += next != '-';
         }
         fclose(file);
     }
-    for (const char *at = text; *at != '\0' && digits < 32; at++) {
-        const char *digit = strchr("0123456789abcdef", *at);
-        if (digit != NULL) {
-            unsigned value = (unsigned)(digit - &"0123456789abcdef"[0]);
-            out[digits / 2] |= (uint8_t)(digits % 2 == 0 ? value << 4 : value);
-            digits++;
-        }
+    if (count < sizeof(digits) || !hex_decode((struct bytes){digits, count}, out)) {
+        memset(out, 0, 16);
     }
 }
 

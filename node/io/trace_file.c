@@ -1,5 +1,7 @@
 #include "node/io/trace_file.h"
 
+#include "storage/file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -56,20 +58,6 @@ static bool ends_with_newline(int fd, uint64_t size)
     return size == 0 || (pread(fd, &last, 1, (off_t)size - 1) == 1 && last == '\n');
 }
 
-/* Return 0 or an errno value. */
-static int write_all(int fd, struct bytes text)
-{
-    while (text.size > 0) {
-        ssize_t written = write(fd, text.data, text.size);
-        if (written < 0 && errno != EINTR) {
-            return errno;
-        }
-        text.data += MAX(written, 0);
-        text.size -= (size_t)MAX(written, 0);
-    }
-    return 0;
-}
-
 static void write_lines(uv_work_t *work)
 {
     struct trace_file *file = work->data;
@@ -87,9 +75,9 @@ static void write_lines(uv_work_t *work)
         file->error = errno;
         return;
     }
-    file->error = ends_with_newline(fd, size) ? 0 : write_all(fd, BYTES_LITERAL("\n"));
+    file->error = ends_with_newline(fd, size) ? 0 : file_write_all(fd, BYTES_LITERAL("\n"));
     if (file->error == 0) {
-        file->error = write_all(fd, text);
+        file->error = file_write_all(fd, text);
     }
     close(fd);
 }

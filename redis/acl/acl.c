@@ -2,6 +2,7 @@
 
 #include "base/glob.h"
 #include "base/hash.h"
+#include "base/hex.h"
 #include "quorum/record/key.h"
 #include "redis/acl/describe.h"
 #include "redis/acl/selector.h"
@@ -135,16 +136,7 @@ static bool read_hash(struct bytes rule, uint8_t out[HASH_SIZE])
         hash_sha256(text, out);
         return true;
     }
-    static const char DIGITS[] = "0123456789abcdef";
-    memset(out, 0, HASH_SIZE);
-    for (size_t i = 0; i < text.size && i < (size_t)2 * HASH_SIZE; i++) {
-        const char *digit = text.data[i] == '\0' ? NULL : strchr(DIGITS, text.data[i]);
-        if (digit == NULL) {
-            return false;
-        }
-        out[i / 2] = (uint8_t)(out[i / 2] << 4 | (digit - DIGITS));
-    }
-    return text.size == (size_t)2 * HASH_SIZE;
+    return text.size == (size_t)2 * HASH_SIZE && hex_is_lower_case(text) && hex_decode(text, out);
 }
 
 /* Return the offset of a hash in user->passwords, or the buffer's size if it is absent. */

@@ -1,5 +1,6 @@
 #include "redis/acl/describe.h"
 
+#include "base/hex.h"
 #include "redis/acl/acl.h"
 #include "redis/acl/selector.h"
 #include "redis/resp/redis_names.h"
@@ -159,8 +160,8 @@ void acl_describe(struct acl_user *user)
     buf_clear(out);
     buf_printf(out, "%s%s", user->on ? "on" : "off", user->nopass ? " nopass" : "");
     buf_printf(out, "%s%s", user->sanitize[0] == '\0' ? "" : " ", user->sanitize);
-    for (size_t i = 0; i < user->passwords.size; i++) {
-        buf_printf(out, "%s%02x", i % 32 == 0 ? " #" : "", user->passwords.data[i]);
+    for (size_t at = 0; at < user->passwords.size; at += 32) {
+        buf_printf(out, " #%s", hex_encode(user->passwords.data + at, 32, (char[65]){0}));
     }
     for (enum acl_limit limit = 0; limit < ACL_LIMITS_COUNT; limit++) {
         if (user->limits[limit] != 0) {

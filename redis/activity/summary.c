@@ -1,5 +1,6 @@
 #include "redis/activity/summary.h"
 
+#include "base/hex.h"
 #include "base/json.h"
 #include "redis/acl/acl.h"
 #include "redis/info/figures.h"
@@ -182,13 +183,10 @@ static void put_hot_keys(struct summary *summary, const struct acl_user *user, s
                         per_second(key->count * ACTIVITY_SAMPLE_EVERY) / ACTIVITY_WINDOW_INTERVALS,
                         1);
         if (may_inspect(summary->clients, user, key)) {
-            char hex[2 * sizeof(key->name) + 1] = "";
-            for (size_t i = 0; i < hot_keys_name(key).size; i++) {
-                snprintf(hex + 2 * i, 3, "%02x", key->name[i]);
-            }
+            char hex[2 * sizeof(key->name) + 1];
             json_put_u64(out, "db", key->database);
             json_put_u64(out, "key_size", key->size);
-            json_put_text(out, "key_hex", hex);
+            json_put_text(out, "key_hex", hex_encode(key->name, hot_keys_name(key).size, hex));
         }
         json_end_object(out);
     }

@@ -1,5 +1,6 @@
 #include "redis/command/trace_output.h"
 
+#include "base/hex.h"
 #include "base/json.h"
 #include "redis/session/call.h"
 #include "redis/session/session.h"
@@ -17,18 +18,6 @@ static const char *name_of(const struct clients *clients, uint16_t member)
     const struct cluster_view *view = clients_view(clients);
 
     return member < view->members_count ? view->members[member].name : "unknown";
-}
-
-static const char *hex_of(struct clients *clients, const uint8_t *id, size_t size)
-{
-    struct buf text = arena_buf(&clients->arena, 2 * size + 1);
-
-    for (size_t i = 0; i < size; i++) {
-        buf_put_u8(&text, (uint8_t)"0123456789abcdef"[id[i] >> 4]);
-        buf_put_u8(&text, (uint8_t)"0123456789abcdef"[id[i] & 15]);
-    }
-    buf_put_u8(&text, 0);
-    return (const char *)text.data;
 }
 
 /* -- Text. */
@@ -79,8 +68,8 @@ static void reply_text(struct reply *reply, struct clients *clients,
     }
     reply_array(reply, 2 + trace->count);
     reply_simple(reply, arena_printf(&clients->arena, "trace %s: %s took %.3f ms%s",
-                                     hex_of(clients, result->request->trace_id, 16), root->name,
-                                     ms_between(root->start_ns, root->end_ns),
+                                     hex_text(&clients->arena, result->request->trace_id, 16),
+                                     root->name, ms_between(root->start_ns, root->end_ns),
                                      trace->dropped_count > 0 ? "; some spans were dropped" : ""));
     reply_simple(reply, arena_printf(&clients->arena, "%-*s %9s %9s  %-*s  span", BAR_COLUMNS,
                                      "timeline", "start ms", "took ms", width, "node"));
@@ -143,7 +132,8 @@ static void put_span(struct buf *out, struct clients *clients, const struct trac
         index > 0 ? request->first_span_id + span->above : be64_at(request->parent_id);
 
     json_begin_object(out, NULL);
-    json_put_text(out, "traceId", hex_of(clients, request->trace_id, sizeof(request->trace_id)));
+    json_put_text(out, "traceId",
+                  hex_text(&clients->arena, request->trace_id, sizeof(request->trace_id)));
     json_put_text(out, "spanId",
                   arena_printf(arena, "%016" PRIx64, request->first_span_id + index));
     if (parent_id != 0) {

@@ -1,5 +1,6 @@
 #include "redis/info/audit.h"
 
+#include "base/escape.h"
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "redis/acl/acl.h"
@@ -120,12 +121,7 @@ static void put_word(struct buf *text, struct bytes word, size_t size_max)
         buf_printf(text, "\"\"");
     }
     for (; i < word.size && text->size < size_max; i++) {
-        uint8_t byte = word.data[i];
-        if (byte > ' ' && byte <= '~' && byte != '\\' && byte != '>') {
-            buf_put_u8(text, byte);
-        } else {
-            buf_printf(text, "\\x%02x", byte);
-        }
+        escape_put(text, (struct bytes){word.data + i, 1}, ESCAPE_BINARY, " \\>");
     }
     if (i < word.size) {
         buf_printf(text, "...");

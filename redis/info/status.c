@@ -1,6 +1,7 @@
 #include "redis/info/status.h"
 
 #include "base/groups.h"
+#include "base/hex.h"
 #include "base/json.h"
 #include "base/size_text.h"
 #include "base/time_units.h"
@@ -917,8 +918,7 @@ void status_put_json(struct clients *clients, struct buf *out)
     json_begin_object(out, NULL);
     json_put_text(out, "version", RINGFORT_VERSION);
     json_put_text(out, "cluster", view->cluster_name);
-    snprintf(id, sizeof(id), "%016llx%016llx", (unsigned long long)be64_at(view->cluster_id),
-             (unsigned long long)be64_at(view->cluster_id + 8));
+    hex_encode(view->cluster_id, 16, id);
     json_put_text(out, "cluster_id", id);
     json_put_text(out, "node", self_name(view));
     json_put_u64(out, "uptime_ms", figures->uptime_ms);

@@ -1,6 +1,7 @@
 /* redis/rdb/file.c - RDB files: the snapshots of Redis and Valkey. */
 #include "redis/rdb/file.h"
 
+#include "base/escape.h"
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/packed.h"
 
@@ -466,14 +467,10 @@ static void describe_failure(struct rdb_file *file, const struct rdb_record *rec
 {
     enum rdb_result result = rdb_status(&file->input);
     size_t size = MIN(record->key.size, (size_t)KEY_SHOWN_MAX);
-    char *key = arena_alloc_zero(&file->arena, size + 1);
+    const char *key =
+        escape_text(&file->arena, (struct bytes){record->key.data, size}, ESCAPE_MASK, "");
     const char *cause = "it is truncated or damaged";
 
-    for (size_t i = 0; i < size; i++) {
-        key[i] =
-            (char)(record->key.data[i] >= ' ' && record->key.data[i] <= '~' ? record->key.data[i]
-                                                                            : '?');
-    }
     if (result == RDB_TOO_LARGE) {
         cause = "a string or stream entry is larger than 1 GB";
     } else if (result == RDB_UNSUPPORTED_TYPE) {

@@ -1,5 +1,7 @@
 #include "redis/resp/parser.h"
 
+#include "base/hex.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -63,15 +65,6 @@ static bool ends_argument(uint8_t byte)
     return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n';
 }
 
-static int hex_of(uint8_t byte)
-{
-    if (byte >= '0' && byte <= '9') {
-        return byte - '0';
-    }
-    uint8_t lower = byte | 0x20;
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
 static uint8_t unescape(uint8_t byte)
 {
     switch (byte) {
@@ -103,8 +96,8 @@ static size_t unquote(struct bytes in, uint8_t **to)
         size_t left = in.size - at;
 
         if (quote == '"' && left >= 4 && byte[0] == '\\' && byte[1] == 'x' &&
-            hex_of(byte[2]) >= 0 && hex_of(byte[3]) >= 0) {
-            *(*to)++ = (uint8_t)(hex_of(byte[2]) * 16 + hex_of(byte[3]));
+            hex_decode((struct bytes){byte + 2, 2}, *to)) {
+            (*to)++;
             at += 4;
         } else if (quote == '"' && left >= 2 && byte[0] == '\\') {
             *(*to)++ = unescape(byte[1]);

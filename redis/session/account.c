@@ -1,5 +1,6 @@
 #include "redis/session/account.h"
 
+#include "base/escape.h"
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "redis/acl/acl.h"
@@ -300,13 +301,5 @@ const char *account_label(const struct account *account, struct arena *arena)
     if (account->user == NULL || (is_zero(account->reported) && is_zero(account->unreported))) {
         return NULL;
     }
-    struct bytes name = account->user->name;
-    struct buf label = arena_buf(arena, 3 * name.size + 2);
-    for (size_t i = 0; i < name.size; i++) {
-        uint8_t byte = name.data[i];
-        bool is_plain = byte > ' ' && byte < 0x7f && strchr("%,:=", byte) == NULL;
-        buf_printf(&label, is_plain ? "%c" : "%%%02X", byte);
-    }
-    buf_put_u8(&label, '\0');
-    return (const char *)label.data;
+    return escape_text(arena, account->user->name, ESCAPE_PERCENT, ESCAPE_INFO_FIELD);
 }

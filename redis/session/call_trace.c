@@ -1,29 +1,18 @@
 #include "redis/session/call_trace.h"
 
+#include "base/hex.h"
 #include "base/time_units.h"
 #include "redis/session/invocation.h"
 
 /* The layout of a traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01 */
 enum { TRACE_ID_AT = 3, PARENT_ID_AT = 36, FLAGS_AT = 53, TRACEPARENT_SIZE = 55, FLAG_SAMPLED = 1 };
 
-/* Return the value of a hexadecimal digit in lower case, or -1. */
-static int digit_of(uint8_t byte)
-{
-    return byte >= '0' && byte <= '9'   ? byte - '0'
-           : byte >= 'a' && byte <= 'f' ? byte - 'a' + 10
-                                        : -1;
-}
-
 /* Decode `size` bytes from valid digits. Return false if all of them are zero. */
 static bool decode_hex(const uint8_t *digits, size_t size, uint8_t *out)
 {
-    bool is_set = false;
+    static const uint8_t ZEROS[16];
 
-    for (size_t i = 0; i < size; i++) {
-        out[i] = (uint8_t)(16 * digit_of(digits[2 * i]) + digit_of(digits[2 * i + 1]));
-        is_set |= out[i] != 0;
-    }
-    return is_set;
+    return hex_decode((struct bytes){digits, 2 * size}, out) && memcmp(out, ZEROS, size) != 0;
 }
 
 bool call_trace_parent_is_valid(struct bytes text)
@@ -35,7 +24,7 @@ bool call_trace_parent_is_valid(struct bytes text)
     }
     for (size_t i = 0; i < TRACEPARENT_SIZE; i++) {
         bool is_dash = i + 1 == TRACE_ID_AT || i + 1 == PARENT_ID_AT || i + 1 == FLAGS_AT;
-        if (is_dash ? text.data[i] != '-' : digit_of(text.data[i]) < 0) {
+        if (is_dash ? text.data[i] != '-' : !hex_is_lower_case((struct bytes){text.data + i, 1})) {
             return false;
         }
     }
@@ -50,12 +39,13 @@ static bool is_sampled(const struct invocation *in)
 {
     uint32_t one_in = in->clients->options->trace_one_in;
     const uint8_t *parent = in->consistency.trace.parent;
+    uint8_t flags;
 
     if (one_in == 0 ||
         (!command_accesses_data(in->command) && in->command->in_multi != IN_MULTI_EXEC)) {
         return false;
     }
-    return parent != NULL ? (digit_of(parent[FLAGS_AT + 1]) & FLAG_SAMPLED) != 0
+    return parent != NULL ? decode_hex(parent + FLAGS_AT, 1, &flags) && (flags & FLAG_SAMPLED) != 0
                           : prng_chance(&in->clients->sampler, one_in);
 }
 

@@ -1,5 +1,6 @@
 #include "redis/command/admin/acl.h"
 
+#include "base/hex.h"
 #include "redis/acl/acl.h"
 #include "redis/acl/describe.h"
 #include "redis/acl/selector.h"
@@ -109,11 +110,8 @@ static void reply_passwords(struct reply *reply, struct bytes hashes)
     char text[65];
 
     reply_array(reply, hashes.size / 32);
-    for (size_t i = 0; i < hashes.size; i++) {
-        snprintf(text + i % 32 * 2, 3, "%02x", hashes.data[i]);
-        if (i % 32 == 31) {
-            reply_bulk_text(reply, text);
-        }
+    for (size_t at = 0; at < hashes.size; at += 32) {
+        reply_bulk_text(reply, hex_encode(hashes.data + at, 32, text));
     }
 }
 
@@ -321,9 +319,7 @@ enum run run_acl_genpass(struct invocation *in)
     }
     size_t size = ((size_t)bits + 3) / 4;
     in->clients->io.random(in->clients->io.context, random, (size + 1) / 2);
-    for (size_t i = 0; i < size; i++) {
-        text[i] = "0123456789abcdef"[(i % 2 == 0 ? random[i / 2] >> 4 : random[i / 2]) & 15];
-    }
+    hex_encode(random, (size + 1) / 2, text);
     text[size] = '\0';
     reply_bulk_text(&in->reply, text);
     return RUN_REPLIED;

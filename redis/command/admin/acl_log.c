@@ -75,7 +75,7 @@ static void add_entry(struct session *session, const char *context, enum acl_den
         at = LOG_MAX - 1;
     }
     memmove(log->entries + 1, log->entries, at * sizeof(log->entries[0]));
-    buf_init(&client, sizeof(entry.client) * 4);
+    buf_init(&client, SIZE_MAX);
     client_describe(&client, session);
     snprintf(entry.client, sizeof(entry.client), "%.*s", (int)client.size - 1,
              (const char *)client.data);

@@ -1,5 +1,6 @@
 #include "redis/command/admin/client.h"
 
+#include "base/escape.h"
 #include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/command/admin/client_tracking.h"
@@ -207,8 +208,9 @@ void client_describe(struct buf *out, struct session *session)
                (unsigned long long)(session->calls.held_bytes + session->backlog.unread_bytes),
                limits_session_memory(session), session->paused ? "" : "r",
                session->last_command == NULL ? "NULL" : session->last_command->name);
-    buf_printf(out, " user=%.*s redir=%lld resp=%u lib-name=%s lib-ver=%s\n",
-               (int)session->user->name.size, (const char *)session->user->name.data,
+    buf_printf(out, " user=");
+    escape_put(out, session->user->name, ESCAPE_NAME, " ");
+    buf_printf(out, " redir=%lld resp=%u lib-name=%s lib-ver=%s\n",
                (long long)client_redirection(session), session->resp, session->lib_name,
                session->lib_version);
 }

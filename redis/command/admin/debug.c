@@ -1,5 +1,6 @@
 #include "redis/command/admin/debug.h"
 
+#include "base/hex.h"
 #include "config/address.h"
 #include "redis/command/admin/help.h"
 #include "redis/command/data/access_time.h"
@@ -190,10 +191,7 @@ static void reply_digest(struct reply *reply, const uint8_t digest[DIGEST_SIZE])
 {
     char text[2 * DIGEST_SIZE + 1];
 
-    for (size_t i = 0; i < DIGEST_SIZE; i++) {
-        snprintf(text + 2 * i, 3, "%02x", digest[i]);
-    }
-    reply_simple(reply, text);
+    reply_simple(reply, hex_encode(digest, DIGEST_SIZE, text));
 }
 
 static void reply_total(struct call *call, struct reply *reply)

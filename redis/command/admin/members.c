@@ -1,5 +1,6 @@
 #include "redis/command/admin/members.h"
 
+#include "base/hex.h"
 #include "config/address.h"
 #include "config/common_options.h"
 #include "config/secret.h"
@@ -188,13 +189,7 @@ static enum run change(struct invocation *in, struct change_request *request, un
 /* Return whether `text` begins with the 16 bytes of `id` in lower-case hexadecimal. */
 static bool is_hex_of(const uint8_t *text, const uint8_t id[16])
 {
-    static const uint8_t HEX[] = "0123456789abcdef";
-    bool equal = true;
-
-    for (size_t i = 0; i < 16; i++) {
-        equal = equal && text[2 * i] == HEX[id[i] >> 4] && text[2 * i + 1] == HEX[id[i] & 15];
-    }
-    return equal;
+    return memcmp(text, hex_encode(id, 16, (char[33]){0}), 32) == 0;
 }
 
 /* Return the error for a node that may not join with its data directory, or NULL. `ids` is the

@@ -1,6 +1,7 @@
 #include "redis/command/admin/sync.h"
 
 #include "base/fiber.h"
+#include "base/hex.h"
 #include "base/time_units.h"
 #include "redis/command/admin/member_snapshots.h"
 #include "redis/pubsub/pubsub.h"
@@ -166,16 +167,15 @@ static void write_with_size(struct sync_state *sync)
 static void write_with_mark(struct sync_state *sync)
 {
     const struct clients_io *io = &sync->call->clients->io;
-    uint8_t mark[MARK_SIZE];
+    uint8_t random[MARK_SIZE / 2];
+    char mark[MARK_SIZE + 1];
 
-    io->random(io->context, mark, sizeof(mark));
-    for (size_t i = 0; i < sizeof(mark); i++) {
-        mark[i] = (uint8_t)"0123456789abcdef"[mark[i] & 15];
-    }
+    io->random(io->context, random, sizeof(random));
+    hex_encode(random, sizeof(random), mark);
     sync->has_begun = true;
-    buf_printf(&sync->output, "$EOF:%.*s\r\n", MARK_SIZE, (const char *)mark);
+    buf_printf(&sync->output, "$EOF:%s\r\n", mark);
     if (run_pass(sync)) {
-        buf_put(&sync->output, mark, sizeof(mark));
+        buf_put(&sync->output, mark, MARK_SIZE);
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/glob.h"
 #include "base/hash.h"
+#include "base/hex.h"
 #include "config/cluster_settings.h"
 #include "config/secret.h"
 #include "redis/acl/catalog.h"
@@ -366,13 +367,9 @@ static struct bytes without_password(struct arena *arena, struct bytes rule)
     if (rule.size == 0 || (rule.data[0] != '>' && rule.data[0] != '<')) {
         return rule;
     }
-    struct buf hashed = arena_buf(arena, 2 * sizeof(hash) + 2);
     hash_sha256(acl_skip(rule, 1), hash);
-    buf_put_u8(&hashed, rule.data[0] == '>' ? '#' : '!');
-    for (size_t at = 0; at < sizeof(hash); at++) {
-        buf_printf(&hashed, "%02x", hash[at]);
-    }
-    return buf_bytes(&hashed);
+    return bytes_of(arena_printf(arena, "%c%s", rule.data[0] == '>' ? '#' : '!',
+                                 hex_text(arena, hash, sizeof(hash))));
 }
 
 static void start_transaction(struct invocation *in, const struct bytes *argv, uint32_t argc)

@@ -1,5 +1,6 @@
 #include "redis/command/quorum_database/write_keys.h"
 
+#include "base/escape.h"
 #include "base/hash.h"
 #include "base/map.h"
 #include "base/mutant.h"
@@ -58,10 +59,8 @@ static void put_names(struct buf *message, const struct fanout *fanout, const ch
             buf_printf(message, "...");
             return;
         }
-        for (size_t at = 0; at < MIN(part->user.size, (size_t)64); at++) {
-            uint8_t byte = part->user.data[at];
-            buf_put_u8(message, byte > ' ' && byte < 0x7f ? byte : '?');
-        }
+        escape_put(message, (struct bytes){part->user.data, MIN(part->user.size, (size_t)64)},
+                   ESCAPE_MASK, " ");
     }
 }
 

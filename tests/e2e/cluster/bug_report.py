@@ -161,6 +161,27 @@ def a_file_that_cannot_be_written_is_an_error(cluster):
         check(code == 1 and "cannot be written" in output, f"{path}: status {code}: {output}")
 
 
+def no_output_is_written_through_a_link(cluster):
+    node, precious = cluster[0], pathlib.Path(cluster.root, "precious")
+    precious.write_text("intact")
+    planted = pathlib.Path(cluster.root, "planted")
+    for words in (["bug-report"], ["bench", "--duration", "1", "--rate", "10", "--latency-log"]):
+        planted.symlink_to(precious)
+        run([cluster.binary, words[0], "-h", address(node), *words[1:], str(planted)])
+        check_equal(precious.read_text(), "intact", f"the target of the link after {words[0]}")
+        check(not planted.is_symlink(), f"{words[0]} replaces the link")
+        planted.unlink()
+
+
+def a_name_cannot_forge_a_row(cluster):
+    name = "a\x1b[31m b\nforged"
+    with connect(cluster[0]) as connection:
+        served(connection, "RF.CHANGES", "CREATE", name, "NOW")
+        table = run([cluster.binary, "changes", "-h", address(cluster[0]), "--list"])
+        check("a\\x1b[31m\\x20b\\x0aforged" in [row.split()[0] for row in table.splitlines()], table)
+        served(connection, "RF.CHANGES", "DELETE", name)
+
+
 def subcommands_use_the_first_host_that_answers(cluster):
     cluster[0].kill()
     hosts = ["-h", f"{address(cluster[0])},127.0.0.1,{address(cluster[1])}", "-p", str(cluster[2].port)]
@@ -214,6 +235,8 @@ def body():
                     an_error_that_quotes_the_password_stays_out,
                     a_refused_command_is_reported,
                     a_file_that_cannot_be_written_is_an_error,
+                    no_output_is_written_through_a_link,
+                    a_name_cannot_forge_a_row,
                     subcommands_use_the_first_host_that_answers,
                     the_report_works_with_nodes_down,
                     a_wait_tries_all_hosts_again,

@@ -749,6 +749,24 @@ TEST(users_at_their_limit_leave_room_for_settings)
     fake_free(fake);
 }
 
+TEST(users_text_is_escaped_in_errorstats_and_in_the_list_of_clients)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    char name[ACL_NAME_MAX + 1] = "";
+
+    expect_prefix(fake, "EVAL \"return {err = ARGV[1]}\" 0 \"A:b,\\x1b failed\"", "-A:b,");
+    ck_assert_ptr_nonnull(
+        strstr(fake_ask(fake, 1, "INFO errorstats"), "\nerrorstat_A%3Ab%2C%1B:count=1\r\n"));
+    memset(name, '\033', ACL_NAME_MAX);
+    expect(fake, arena_printf(&fake->kept, "ACL SETUSER %s on >pw", name), "+OK\r\n");
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    expect_of(fake, 2, arena_printf(&fake->kept, "AUTH %s pw", name), "+OK\r\n");
+    (void)fake_ask(fake, 2, "GET k"); /* ACL LOG describes the client. */
+    const char *list = fake_ask(fake, 1, "CLIENT LIST");
+    ck_assert(strstr(list, " user=\\x1b\\x1b") != NULL && strchr(list, '\033') == NULL);
+    fake_free(fake);
+}
+
 TEST(names_and_rules_of_users_may_be_long)
 {
     static char line[61000];
@@ -915,7 +933,8 @@ TEST(a_pause_that_other_members_would_ignore_is_refused)
     fake_free(fake);
 }
 
-UNIT_MAIN(a_configured_password_is_removed_together_with_that_of_the_cluster,
+UNIT_MAIN(users_text_is_escaped_in_errorstats_and_in_the_list_of_clients,
+          a_configured_password_is_removed_together_with_that_of_the_cluster,
           config_set_changes_this_node_only_if_the_cluster_accepts_the_rest,
           users_at_their_limit_leave_room_for_settings,
           a_pause_that_other_members_would_ignore_is_refused, rf_commands_do_not_bypass_acls,
