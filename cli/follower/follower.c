@@ -721,6 +721,7 @@ static enum follower_result run(struct follower *follower)
     follower->stale.work_list = &follower->work_list;
     follower->large = large_keys_new(
         &(struct large_keys_options){&follower->work_list, follower->large_loader, directory});
+    follower->stale.large = follower->large;
     key_file_init(&follower->file, follower->loader, directory);
     follower->last = (struct consumer_batch){.changes_count = 1};
     follower->has_failed = !open_stream(follower);

@@ -2,6 +2,7 @@
 
 #include "cli/bulk/loader.h"
 #include "cli/changes/consumer.h"
+#include "cli/follower/large_keys.h"
 #include "redis/rdb/scalar.h"
 
 #include <hiredis/hiredis.h>
@@ -68,14 +69,17 @@ bool stale_keys_are_pending(const struct stale_keys *stale)
 }
 
 /* A key that the source has may expire there before the stream delivers it, and is then never
- * named. The target therefore gets its expiry time now. */
+ * named. The target therefore gets its expiry time now. A key with siblings refuses that, because
+ * each has its own, so it is copied whole. */
 static bool examine(struct stale_keys *stale, unsigned database, const redisReply *page)
 {
     struct loader *loader = stale->work_list->loader;
     struct bytes *keys = mem_alloc_zero(page->elements + 1, sizeof(*keys));
     int64_t *times = mem_alloc_zero(page->elements + 1, sizeof(*times));
     size_t count = 0;
+    struct buf refused; /* Indexes of `keys`. */
 
+    buf_init(&refused, SIZE_MAX);
     for (size_t i = 0; i < page->elements; i++) {
         keys[count] = redis_reply_bytes(page->element[i]);
         count += has_slot(&stale->databases[database], slot_of(keys[count])) &&
@@ -86,10 +90,18 @@ static bool examine(struct stale_keys *stale, unsigned database, const redisRepl
         char digits[RDB_INTEGER_TEXT_SIZE];
         const struct bytes argv[] = {bytes_of(times[i] == ABSENT ? "UNLINK" : "PEXPIREAT"), keys[i],
                                      rdb_format_integer(times[i], digits)};
-        if (times[i] == ABSENT || times[i] > 0) {
-            is_done = loader_send(loader, database, argv, times[i] == ABSENT ? 2 : 3);
+        if (times[i] == ABSENT) {
+            is_done = loader_send(loader, database, argv, 2);
+        } else if (times[i] > 0) {
+            const struct bytes note = {(const uint8_t *)&i, sizeof(i)};
+            is_done = loader_try(loader, database, argv, 3, note, &refused);
         }
     }
+    is_done = loader_flush(loader) && is_done;
+    for (size_t i = 0; i < refused.size / sizeof(size_t) && is_done; i++) {
+        large_keys_add(stale->large, database, keys[((const size_t *)(void *)refused.data)[i]]);
+    }
+    buf_release(&refused);
     mem_free(times);
     mem_free(keys);
     return is_done && loader_flush(loader);

@@ -11,6 +11,7 @@
 #include "ring/slot.h"
 
 struct consumer;
+struct large_keys;
 
 struct stale_keys_database {
     bool is_pending;
@@ -20,10 +21,11 @@ struct stale_keys_database {
     uint8_t slots[SLOTS_COUNT / 8];
 };
 
-/* The caller sets the first two fields, which are borrowed, and zeroes the rest. */
+/* The caller sets the first three fields, which are borrowed, and zeroes the rest. */
 struct stale_keys {
     struct consumer *consumer;
     struct work_list *work_list;
+    struct large_keys *large;
     struct stale_keys_database databases[QUORUM_DATABASES];
 };
 

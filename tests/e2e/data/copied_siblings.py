@@ -157,6 +157,20 @@ def a_follower_completes_what_an_earlier_release_has_left_out(source, target):
     check_copy(target)
 
 
+def a_scan_for_stale_keys_copies_expiring_siblings(source, target):
+    """The scan cannot give such a key its expiry time with PEXPIREAT."""
+    for database in DATABASES:
+        write(
+            target[0],
+            ("SELECT", database),
+            ("RF.SET", "wide-expiring", "stale"),
+            ("SADD", "ringfort:work-list:old", "s"),
+        )
+    with Follower(source, target[0].port, "--name", "old", "--overwrite") as follower:
+        follower.finish()
+    check_copy(target)
+
+
 def a_batch_that_is_read_again_keeps_its_siblings(source, target):
     """After a failed connection, the follower reads the keys of its last batch without the stream."""
 
@@ -232,6 +246,7 @@ def body():
                 an_older_sibling_outlives_the_newest_in_a_file,
                 a_follower_keeps_siblings,
                 a_follower_completes_what_an_earlier_release_has_left_out,
+                a_scan_for_stale_keys_copies_expiring_siblings,
                 a_batch_that_is_read_again_keeps_its_siblings,
                 the_expiry_of_a_sibling_in_the_target_is_no_write,
                 redis_gets_the_newest_and_the_keys_are_named,
