@@ -4,11 +4,13 @@
 #include "cli/bulk/loader.h"
 #include "cli/follower/key_file.h"
 #include "client/clock.h"
+#include "client/retry.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/file.h"
 #include "redis/types/generic/export.h"
 
 #include <hiredis/hiredis.h>
+#include <inttypes.h>
 #include <search.h>
 
 struct large_key {
@@ -24,7 +26,8 @@ struct large_keys {
     struct list queue; /* A key moves to the end when it is tried, so none waits forever. */
     void *tree;        /* Of tsearch(3), with the same keys. */
     size_t count;
-    uint64_t round; /* The number of the last round that has begun. */
+    uint64_t round;     /* The number of the last round that has begun. */
+    struct retry retry; /* Of the rounds that have failed in a row; zeroed if there are none. */
     struct key_file file;
     struct arena arena; /* The memory of one key. */
 };
@@ -223,7 +226,8 @@ static bool copy_key(struct large_keys *large, struct snapshot_reader *reader,
     return loader_tick(loader);
 }
 
-static void copy_keys(struct large_keys *large, struct snapshot_reader *reader, size_t count)
+/* Return false if a key could not be copied. */
+static bool copy_keys(struct large_keys *large, struct snapshot_reader *reader, size_t count)
 {
     struct work_list *work_list = large->options.work_list;
     struct loader *loader = large->options.loader;
@@ -239,7 +243,7 @@ static void copy_keys(struct large_keys *large, struct snapshot_reader *reader, 
                                 "warning: too few replicas in the source have supplied the value; "
                                 "it is tried again");
             }
-            return;
+            return false;
         }
         if (loader_failures_count(loader) > failures_count) {
             work_list_add(work_list, (struct work_list_entry){.kind = WORK_LIST_INCOMPLETE});
@@ -249,6 +253,7 @@ static void copy_keys(struct large_keys *large, struct snapshot_reader *reader, 
             drop(large, key);
         }
     }
+    return true;
 }
 
 bool large_keys_copy(struct large_keys *large, const struct cluster_snapshot_options *source)
@@ -257,8 +262,19 @@ bool large_keys_copy(struct large_keys *large, const struct cluster_snapshot_opt
         cluster_snapshot_new(source, loader_progress(large->options.work_list->loader));
 
     large->round++;
-    if (snapshot != NULL && cluster_snapshot_take(snapshot)) {
-        copy_keys(large, cluster_snapshot_reader(snapshot), large->count);
+    if (snapshot != NULL && cluster_snapshot_take(snapshot) &&
+        copy_keys(large, cluster_snapshot_reader(snapshot), large->count)) {
+        large->retry = (struct retry){0};
+    } else {
+        if (large->retry.attempts == 0) {
+            large->retry = retry_begin(0, retry_limit_ms());
+        }
+        if (retry_next(&large->retry) && large->retry.is_last) {
+            loader_stop(large->options.loader,
+                        "the source has not supplied its large keys after trying for %" PRIu64
+                        " s; the same command resumes",
+                        retry_limit_ms() / 1000);
+        }
     }
     cluster_snapshot_free(snapshot);
     key_file_clear(&large->file);

@@ -37,6 +37,7 @@ bool large_keys_has(const struct large_keys *large, unsigned database, struct by
 /* Return the number of keys in the queue. */
 size_t large_keys_count(const struct large_keys *large);
 /* Run one round. The keys that have changed meanwhile stay in the queue, and so do those that the
- * source could not supply, after a message. Return false if the loader has stopped. */
+ * source could not supply, after a message. Return false if the loader has stopped, as it does
+ * when all rounds have failed for retry_limit_ms(). */
 MUST_CHECK bool large_keys_copy(struct large_keys *large,
                                 const struct cluster_snapshot_options *source);

@@ -11,7 +11,7 @@ from chaos.support.cluster import Cluster
 from chaos.support.processes import exit_of, read_text, spawn
 from chaos.support.waiting import wait_until
 from tests.e2e.data.backup import proxy
-from tests.e2e.data.follow import write
+from tests.e2e.data.follow import RULES, Follower, write
 from tests.support.cases import arguments, main, run_steps
 
 FOR_GOOD = 100000
@@ -73,6 +73,17 @@ def an_acknowledgement_that_always_fails_ends_the_consumer(source, target):
     write(target[0], ("FLUSHALL",))
 
 
+def a_follower_that_gets_no_snapshot_gives_up(source, target):
+    rules = RULES.replace("+rf.snapshot", "").split()
+    write(source[0], ("ACL", "SETUSER", "follower", "on", ">secret", *rules), ("SETRANGE", "large", 3 << 20, "x"))
+    with running(source.root, {"large": Follower(source, target[0].port).command}, 2) as tools:
+        process, log = tools["large"]
+        check_status(process, log, 1)
+        check("has not supplied its large keys" in read_text(log), read_text(log))
+    write(source[0], ("DEL", "large"))
+    write(target[0], ("FLUSHALL",))
+
+
 def the_tools_give_up_without_a_quorum(source, target):
     write(source[0], ("SET", "key", "value"), ("RF.CHANGES", "CREATE", "copy"))
     source[1].kill()
@@ -124,6 +135,7 @@ def body():
         run_steps(
             [
                 an_acknowledgement_that_always_fails_ends_the_consumer,
+                a_follower_that_gets_no_snapshot_gives_up,
                 the_tools_give_up_without_a_quorum,
                 the_tools_succeed_when_the_quorum_returns,
                 a_running_consumer_gives_up,
