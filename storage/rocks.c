@@ -17,6 +17,7 @@
 #include "storage/rocks_failure.h"
 #include "storage/rocks_filters.h"
 #include "storage/rocks_load.h"
+#include "storage/rocks_manifest.h"
 #include "storage/rocks_property.h"
 #include "storage/rocks_zeros.h"
 
@@ -33,7 +34,7 @@ struct rocks_counters {
     atomic_uint_least64_t gets, gets_missed_memory, puts, commits, syncs, scans;
     atomic_uint_least64_t deletes[STORAGE_FAMILIES_COUNT];
     atomic_uint_least64_t commit_bytes;
-    atomic_uint_least64_t failed_writes; /* Of drops and of rocks_configure_blobs. */
+    atomic_uint_least64_t failed_writes; /* Of drops, marks and rocks_configure_blobs. */
 };
 
 struct rocks {
@@ -51,6 +52,8 @@ struct rocks {
     struct rocks_zeros zeros;
     struct rocks_load loads[STORAGE_LOADS_MAX];
     struct rocks_drops drops;
+    pthread_mutex_t mark_mutex;
+    struct rocks_manifest_mark mark;
     atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
     atomic_bool is_stopped_by_corruption;
 };
@@ -576,6 +579,20 @@ static bool has_snapshot(const struct rocks *rocks)
     return false;
 }
 
+/* Note a change of the table files that the WAL does not have, before any commit can rely on it.
+ * Return false after a failure, which is permanent like that of a sync. */
+static bool mark_manifest(struct rocks *rocks)
+{
+    pthread_mutex_lock(&rocks->mark_mutex);
+    int error = rocks_manifest_set_mark(rocks->db.directory, &rocks->mark);
+    pthread_mutex_unlock(&rocks->mark_mutex);
+    if (error != 0) {
+        rocks_failure_set_fatal(&rocks->failures, "sync of the MANIFEST", strerror(error));
+        count(&rocks->counters.failed_writes, 1);
+    }
+    return error == 0;
+}
+
 static enum storage_dropped drop(struct storage *storage, const struct storage_drop *slots)
 {
     struct rocks *rocks = rocks_of(storage);
@@ -589,10 +606,11 @@ static enum storage_dropped drop(struct storage *storage, const struct storage_d
     if (!slots->only_checks) {
         status = rocks_drops_delete(&rocks->drops, &rocks->db, slots, has_snapshot(rocks));
     }
-    if (status == NULL) {
+    if (status != NULL) {
+        count(&rocks->counters.failed_writes,
+              on_rejected_write(rocks, "deletion of a range", status) == ERR_IO);
+    } else if (slots->only_checks || mark_manifest(rocks)) {
         result = rocks_drops_state(&rocks->drops, &rocks->db, slots, has_snapshot(rocks));
-    } else if (on_rejected_write(rocks, "deletion of a range", status) == ERR_IO) {
-        count(&rocks->counters.failed_writes, 1);
     }
     pthread_rwlock_unlock(&rocks->db_lock);
     return result;
@@ -627,10 +645,11 @@ static enum err load(struct storage *storage, const struct storage_load *part, b
     }
     pthread_rwlock_rdlock(&rocks->db_lock);
     char *status = rocks_load_add(&rocks->loads[part->number], &rocks->db, part);
+    bool has_failed = status == NULL && part->is_last && !mark_manifest(rocks);
     *is_behind = level0_files(rocks) >= LOAD_LEVEL0_FILES_MAX;
     pthread_rwlock_unlock(&rocks->db_lock);
     if (status == NULL) {
-        return OK;
+        return has_failed ? ERR_IO : OK;
     }
     rocks_failure_note(&rocks->failures, "ingestion", status);
     rocksdb_free(status);
@@ -811,6 +830,7 @@ static void rocks_close(struct storage *storage)
     release_snapshots(storage);
     discard_loads(rocks);
     pthread_rwlock_destroy(&rocks->db_lock);
+    pthread_mutex_destroy(&rocks->mark_mutex);
     rocks_drops_release(&rocks->drops);
     rocksdb_writebatch_destroy(rocks->batch);
     rocks_db_close(&rocks->db);
@@ -862,6 +882,7 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     rocks->storage.functions = &rocks_functions;
     rocks->db = db;
     init_lock(&rocks->db_lock);
+    pthread_mutex_init(&rocks->mark_mutex, NULL);
     rocks_drops_init(&rocks->drops);
     rocks->read_all = rocksdb_readoptions_create();
     rocks->read_filling = rocksdb_readoptions_create();

@@ -15,6 +15,7 @@
 #include "storage/directory.h"
 #include "storage/rocks_blobs.h"
 #include "storage/rocks_filters.h"
+#include "storage/rocks_manifest.h"
 #include "storage/rocks_wal.h"
 
 enum {
@@ -271,6 +272,15 @@ static enum err close_wal_gap(const char *directory, struct buf *message)
                            message);
     }
     return error != 0 ? directory_failed(directory, error, message) : OK;
+}
+
+/* Look for the losses that RocksDB would overlook, and whose traces its opening would delete. */
+static enum err check_logs(const char *directory, struct buf *message)
+{
+    if (rocks_manifest_is_short(directory)) {
+        return open_failed(directory, "Corruption: the MANIFEST has lost synced records", message);
+    }
+    return close_wal_gap(directory, message);
 }
 
 static void *create_compaction_threads(void *count)
@@ -564,7 +574,7 @@ enum err rocks_db_reopen(struct rocks_db *db, enum rocks_filters filters, struct
 
     rocks_db_close(db);
     db->options.create = false;
-    enum err err = close_wal_gap(db->directory, message);
+    enum err err = check_logs(db->directory, message);
     if (err == OK) {
         err = open_as(db, filters, message);
     }
@@ -583,7 +593,7 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
 {
     enum err err = prepare_directory(options, message);
     if (err == OK) {
-        err = close_wal_gap(options->directory, message);
+        err = check_logs(options->directory, message);
     }
     if (err != OK) {
         return err;

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/hash.h"
 #include "storage/directory.h"
 #include "storage/file.h"
 #include "storage/rocks_log.h"
@@ -17,7 +18,12 @@
 enum {
     COPY_SIZE = 64 * 1024,
     FILE_MODE = 0600,
+    MARK_SIZE_AT = 8,
+    MARK_CHECKSUM_AT = 16,
+    MARK_FILE_SIZE = 24,
 };
+
+static const char MARK_NAME[] = "manifest-mark";
 
 /* Build the path of the current MANIFEST. CURRENT contains its name and a newline. */
 static bool manifest_path(const char *directory, char *path, size_t path_size)
@@ -71,6 +77,111 @@ int rocks_manifest_truncate(const char *path, uint64_t at)
 static unsigned long long number_of(const char *name)
 {
     return strncmp(name, "MANIFEST-", 9) == 0 ? strtoull(name + 9, NULL, 10) : 0;
+}
+
+/* Set *end to the end of the last whole record of the current MANIFEST, and `path` to that file.
+ * With `is_live`, RocksDB is using the file, so only damage can look like a torn record. The end is
+ * then that of the file, which no later check can reach. */
+static bool find_end(const char *directory, bool is_live, char path[PATH_MAX],
+                     struct rocks_manifest_mark *end)
+{
+    struct buf data;
+
+    buf_init(&data, SIZE_MAX);
+    bool is_read = manifest_path(directory, path, PATH_MAX) && rocks_log_read_file(path, &data);
+    if (is_read) {
+        struct rocks_log log = {.file = buf_bytes(&data), .verifies = !is_live};
+        struct bytes head;
+        while (rocks_log_next(&log, &head)) {
+        }
+        *end = (struct rocks_manifest_mark){number_of(strrchr(path, '/') + 1),
+                                            is_live && log.is_torn ? data.size : log.end};
+    }
+    buf_release(&data);
+    return is_read;
+}
+
+static int open_mark(const char *directory, int flags)
+{
+    char path[PATH_MAX + sizeof(MARK_NAME) + 1];
+
+    (void)snprintf(path, sizeof(path), "%s/%s", directory, MARK_NAME);
+    return open(path, flags | O_CLOEXEC, FILE_MODE);
+}
+
+/* Make the MANIFEST `path` durable up to `end`, and then the mark in `fd`. With `is_new`, the
+ * directory entries of the mark and of CURRENT may not be durable yet. */
+static int write_mark(int fd, const char *path, struct rocks_manifest_mark end, bool is_new)
+{
+    uint8_t file[MARK_FILE_SIZE];
+    int manifest = open(path, O_RDONLY | O_CLOEXEC);
+    int error = manifest < 0 || fdatasync(manifest) != 0 ? errno : 0;
+
+    if (manifest >= 0) {
+        close(manifest);
+    }
+    if (error == 0 && is_new) {
+        error = directory_sync_parent(path);
+    }
+    if (error != 0) {
+        return error;
+    }
+    be64_set(file, end.number);
+    be64_set(file + MARK_SIZE_AT, end.size);
+    be64_set(file + MARK_CHECKSUM_AT, hash_xxh3((struct bytes){file, MARK_CHECKSUM_AT}));
+    errno = ENOSPC; /* A short write sets none. */
+    return pwrite(fd, file, sizeof(file), 0) != MARK_FILE_SIZE || fdatasync(fd) != 0 ? errno : 0;
+}
+
+static int try_set_mark(const char *directory, struct rocks_manifest_mark *mark)
+{
+    char path[PATH_MAX];
+    struct rocks_manifest_mark end;
+
+    errno = EIO; /* A malformed CURRENT sets none. */
+    if (!find_end(directory, true /* is_live */, path, &end)) {
+        return errno;
+    }
+    if (end.number == mark->number && end.size <= mark->size) {
+        return 0;
+    }
+    int fd = open_mark(directory, O_WRONLY | O_CREAT);
+    if (fd < 0) {
+        return errno;
+    }
+    int error = write_mark(fd, path, end, end.number != mark->number);
+    close(fd);
+    if (error == 0) {
+        *mark = end;
+    }
+    return error;
+}
+
+int rocks_manifest_set_mark(const char *directory, struct rocks_manifest_mark *mark)
+{
+    int error = try_set_mark(directory, mark);
+
+    /* RocksDB may just have replaced a full MANIFEST. */
+    return error == ENOENT ? try_set_mark(directory, mark) : error;
+}
+
+bool rocks_manifest_is_short(const char *directory)
+{
+    char path[PATH_MAX];
+    uint8_t file[MARK_FILE_SIZE];
+    struct rocks_manifest_mark end;
+    int fd = open_mark(directory, O_RDONLY);
+
+    if (fd < 0) {
+        return false;
+    }
+    bool has_mark =
+        read(fd, file, sizeof(file)) == MARK_FILE_SIZE &&
+        be64_at(file + MARK_CHECKSUM_AT) == hash_xxh3((struct bytes){file, MARK_CHECKSUM_AT});
+    close(fd);
+    return has_mark && find_end(directory, false /* is_live */, path, &end) &&
+           (end.number < be64_at(file) ||
+            (end.number == be64_at(file) && end.size < be64_at(file + MARK_SIZE_AT)));
 }
 
 /* Apply one record. It is a series of tagged fields, of which those about table files come last
@@ -206,7 +317,7 @@ int rocks_manifest_back_up(const char *from, const char *to)
         if (snprintf(source, sizeof(source), "%s/%s", from, name) >= (int)sizeof(source) ||
             snprintf(target, sizeof(target), "%s/%s", to, name) >= (int)sizeof(target)) {
             error = ENAMETOOLONG;
-        } else if (strncmp(name, "MANIFEST-", 9) == 0) {
+        } else if (strncmp(name, "MANIFEST-", 9) == 0 || strcmp(name, MARK_NAME) == 0) {
             error = copy_file(source, target);
         } else if (link(source, target) != 0) {
             error = errno;

@@ -1,4 +1,5 @@
-/* storage/rocks_manifest.h - repairs RocksDB's MANIFEST after a power failure.
+/* storage/rocks_manifest.h - repairs RocksDB's MANIFEST after a power failure, and detects
+ * its loss of synced records.
  *
  * The MANIFEST is the log of a database's table files, in the format of RocksDB's WAL. A power
  * failure can leave two states that RocksDB refuses to open although no data is lost:
@@ -9,7 +10,17 @@
  *   - A dangling CURRENT. At startup RocksDB creates table files and a MANIFEST, points CURRENT at
  *     it, and only then syncs the directory. If the file system reorders these entries, CURRENT can
  *     refer to missing files. Nothing is deleted before that sync, so the previous MANIFEST is
- *     still valid. */
+ *     still valid.
+ *
+ * A disk that loses synced records can leave a MANIFEST that looks the same. Mostly that costs
+ * nothing, or shows as a missing file or a gap in the WAL. But only the MANIFEST knows of a table
+ * file that was ingested, or deleted without a compaction. After such a change, the file
+ * `manifest-mark` therefore notes how far the MANIFEST is durable. A power failure can tear only
+ * what follows the mark:
+ *
+ *     number of the MANIFEST u64 | its size u64 | XXH3-64 of both
+ *
+ * A later MANIFEST begins with a list of all table files, without which RocksDB refuses it. */
 #pragma once
 
 #include "base/base.h"
@@ -23,6 +34,17 @@ struct rocks_manifest_state {
     uint64_t last_sequence; /* The highest sequence number in a table file. */
 };
 
+/* A position in the series of MANIFEST files. */
+struct rocks_manifest_mark {
+    uint64_t number, size;
+};
+
+/* Sync the current MANIFEST, and durably note its end, unless that is still *mark. The caller keeps
+ * *mark, which begins as zeros, and makes one call at a time. Return 0 or an errno value. */
+MUST_CHECK int rocks_manifest_set_mark(const char *directory, struct rocks_manifest_mark *mark);
+/* Return whether the valid records of the current MANIFEST end before the mark. Return false if
+ * either file is missing or unreadable, or if the mark is damaged. */
+bool rocks_manifest_is_short(const char *directory);
 /* Read the current MANIFEST. Return false if it is missing, unreadable or torn. */
 bool rocks_manifest_read(const char *directory, struct rocks_manifest_state *out);
 /* Return whether the current MANIFEST ends in a torn record. If so, `path` (of `path_size` bytes)
@@ -39,6 +61,6 @@ bool rocks_manifest_has_previous(const char *directory, char *path, size_t path_
 bool rocks_manifest_is_first(const char *directory);
 /* Durably point CURRENT at the MANIFEST `path`. Return 0 or an errno value. */
 MUST_CHECK int rocks_manifest_set_current(const char *directory, const char *path);
-/* Durably back up the store `from` into the new directory `to`, copying MANIFESTs and hard-linking
- * other files. Return 0 or an errno value; a failure leaves a partial backup. */
+/* Durably back up the store `from` into the new directory `to`, copying MANIFESTs and the mark
+ * and hard-linking other files. Return 0 or an errno value; a failure leaves a partial backup. */
 MUST_CHECK int rocks_manifest_back_up(const char *from, const char *to);

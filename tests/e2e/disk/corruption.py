@@ -3,6 +3,7 @@ occur.
 
 In each round, one node loses synced data: the end of its log, a file, a byte, a sector, single
 records or everything. Alternatively, an older copy of its store or commit marker is restored.
+Some rounds first move partitions, and then cut or change the MANIFEST, which alone knows their files.
 Before and during the repair, nodes are killed, paused, restarted, or kept down for longer than the
 logs cover. Clients set, delete, increment and expire their own keys throughout. After each round,
 every key is read through every node and compared with the replies that its writer received.
@@ -22,10 +23,10 @@ import random
 import shutil
 import time
 
-from chaos.support.checks import Failed, check, count
+from chaos.support.checks import Failed, check, check_equal, count
 from chaos.support.cluster import Cluster
 from chaos.support.processes import read_text, run, tail
-from chaos.support.resp import fields
+from chaos.support.resp import fields, served
 from chaos.support.waiting import wait_until
 from tests.e2e.disk import data_loss
 from tests.support.cases import main
@@ -35,6 +36,7 @@ KEYS = 60  # Per client.
 PACE_S = 0.03  # Pause between a client's commands. This test is not about load.
 ROUND_S = 150  # Time limit for repairing one round's damage.
 COPIES_MAX = 3
+MOVES_SHARE = 0.25  # Of the rounds.
 LAG_S = 1  # A healthy replica has received a write after this time.
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / "docs"
 OPTIONS = {"log-max-bytes": 0, "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb", "cache-bytes": "1mb"}
@@ -288,8 +290,37 @@ class Faults:
         self.damaged += kind != "nothing" and not kind.endswith(" 0 records")
         print(f"   {node.name} is damaged: {kind}", flush=True)
 
+    def round_after_move(self):
+        """Let each partition lose a replica and get it back, then damage the MANIFEST of a node, and return that node.
+        Whether it notices the damage or has lost nothing by it, it must have all its records once it serves."""
+        for node in self.cluster:
+            with node.connect(30) as connection:
+                check_equal(served(connection, "CONFIG", "SET", "transfer-fill-min-bytes", 1), "OK", "CONFIG SET")
+        for n in "2", "3":
+            run([self.cluster.binary, "set-n", "-p", str(self.cluster[0].port), n], ROUND_S)
+        victim = self.random.choice(self.cluster.nodes)
+        victim.kill()
+        path = data_loss.manifest(victim)
+        size = os.path.getsize(path)
+        at, is_cut = self.random.randrange(size // 2, size), self.random.random() < 0.5
+        if is_cut:
+            os.truncate(path, at)
+        else:
+            data_loss.patch(path, at, bytes([pathlib.Path(path).read_bytes()[at] ^ 1]))
+        self.damaged += 1
+        print(f"   after a move, the MANIFEST of {victim.name} is {'cut' if is_cut else 'changed'} at {at}", flush=True)
+        victim.start()
+        victim.wait_serving(ROUND_S)
+        repair(self.cluster, victim)
+        with victim.connect(30) as connection:
+            found = connection.info("repair")["scrub_scan_mismatches"]
+        check(found == "0", f"{victim.name} has served although it lacks records of {found} partitions")
+        return victim
+
     def round(self):
         """Damage one node amid other faults, and return it."""
+        if self.random.random() < MOVES_SHARE:
+            return self.round_after_move()
         victim = self.random.choice(self.cluster.nodes)
         others = [node for node in self.cluster if node is not victim]
         if self.random.random() < 0.5:  # This writes table and blob files.

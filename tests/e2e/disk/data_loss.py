@@ -38,6 +38,11 @@ def wal(node):
     return max(glob.glob(os.path.join(store(node), "*.log")), key=records_size)
 
 
+def manifest(node):
+    """Return the node's current MANIFEST."""
+    return os.path.join(store(node), read_text(os.path.join(store(node), "CURRENT")).strip())
+
+
 def records_size(path):
     """Return the size of a WAL file without the zeros ahead of its records."""
     with open(path, "rb") as file:

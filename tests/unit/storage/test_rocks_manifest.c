@@ -14,7 +14,7 @@
 #include "storage/rocks.h"
 #include "tests/lib/unit.h"
 
-enum { RECORD = 600, CUTS = 40 };
+enum { RECORD = 600, CUTS = 40, CUT_STEP = 13 };
 
 static char parent[64], directory[128], kept[128], manifest[PATH_MAX];
 static uint64_t cut_at;
@@ -225,7 +225,174 @@ TEST(an_unreadable_manifest_falls_back_to_the_previous_one)
     check_the_one_before_counts(true);
 }
 
-UNIT_MAIN(a_missing_manifest_falls_back_to_the_previous_one,
+static struct storage *open_store(void)
+{
+    struct storage *storage = NULL;
+
+    ck_assert_int_eq(try_open(&storage), OK);
+    append((const uint8_t *)"", 0); /* Finds the current MANIFEST. */
+    return storage;
+}
+
+static const struct bytes FILLED_KEY = {(const uint8_t *)"\0\1\0key", 6};
+
+static void load_key(struct storage *storage)
+{
+    const struct storage_entry entry = {FILLED_KEY, BYTES_LITERAL("value")};
+    const struct storage_load part = {
+        .entries = &entry, .entries_count = 1, .is_first = true, .is_last = true};
+    bool is_behind;
+
+    ck_assert_int_eq(storage_load(storage, &part, &is_behind), OK);
+}
+
+static enum err get_key(struct storage *storage)
+{
+    struct buf value;
+
+    buf_init(&value, SIZE_MAX);
+    enum err err = storage_get(storage, STORAGE_DATA, FILLED_KEY, STORAGE_TIER_ALL, &value);
+    buf_release(&value);
+    return err;
+}
+
+/* The attempts change nothing, so they can be repeated. */
+static void check_every_cut_is_refused(off_t from)
+{
+    struct storage *storage = NULL;
+
+    ck_assert_int_lt(from, size_of(manifest));
+    for (off_t size = size_of(manifest) - 1; size >= from; size -= CUT_STEP) {
+        ck_assert_int_eq(truncate(manifest, size), 0);
+        ck_assert_int_eq(try_open(&storage), ERR_CORRUPT);
+    }
+}
+
+TEST(the_loss_of_an_ingestion_is_detected)
+{
+    begin();
+    struct storage *storage = open_store();
+    load_key(storage);
+    storage_close(storage);
+    check_every_cut_is_refused(0);
+    end();
+}
+
+TEST(a_later_manifest_cannot_lose_an_ingestion_either)
+{
+    begin();
+    struct storage *storage = open_store();
+    load_key(storage);
+    storage_close(storage);
+    storage_close(open_store());
+    for (off_t size = size_of(manifest) - 1; size >= 0; size -= CUT_STEP) {
+        ck_assert_int_eq(rocks_manifest_back_up(directory, kept), 0);
+        ck_assert_int_eq(truncate(manifest, size), 0);
+        if (try_open(&storage) == OK) {
+            ck_assert_int_eq(get_key(storage), OK);
+            storage_close(storage);
+        }
+        remove_files(directory);
+        ck_assert_int_eq(rename(kept, directory), 0);
+    }
+    end();
+}
+
+/* A scan keeps a dropped file on the disk until it ends, so a kill can leave that file behind. */
+TEST(the_loss_of_a_drop_is_detected_although_its_file_is_left)
+{
+    begin();
+    struct storage *storage = open_store();
+    load_key(storage);
+    off_t before = size_of(manifest);
+    ck_assert_int_eq(rocks_manifest_back_up(directory, kept), 0);
+    ck_assert_int_eq(storage_drop(storage, &(struct storage_drop){.first_slot = 1, .end_slot = 2}),
+                     STORAGE_DROP_CLEAR);
+    storage_close(storage);
+    DIR *dir = opendir(kept);
+    for (struct dirent *entry; (entry = readdir(dir)) != NULL;) {
+        char path[PATH_MAX];
+        (void)snprintf(path, sizeof(path), "%s/%s", directory, entry->d_name);
+        (void)linkat(dirfd(dir), entry->d_name, AT_FDCWD, path, 0); /* Most are still there. */
+    }
+    closedir(dir);
+    check_every_cut_is_refused(before);
+    end();
+}
+
+TEST(a_changed_byte_before_the_mark_is_not_taken_for_a_torn_end)
+{
+    char path[PATH_MAX];
+
+    begin();
+    struct storage *storage = open_store();
+    load_key(storage);
+    storage_close(storage);
+    int fd = open(manifest, O_WRONLY);
+    ck_assert_int_eq(pwrite(fd, "damage", 6, size_of(manifest) - 20), 6);
+    close(fd);
+    ck_assert(rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
+    ck_assert_int_eq(rocks_manifest_truncate(path, cut_at), 0);
+    ck_assert_int_eq(try_open(&storage), ERR_CORRUPT);
+    end();
+}
+
+TEST(a_torn_record_after_the_mark_loses_nothing)
+{
+    uint8_t record[RECORD];
+    char path[PATH_MAX];
+
+    begin();
+    struct storage *storage = open_store();
+    load_key(storage);
+    storage_close(storage);
+    torn_record(record);
+    append(record, sizeof(record));
+    ck_assert(rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
+    ck_assert_int_eq(rocks_manifest_truncate(path, cut_at), 0);
+    storage = open_store();
+    ck_assert_int_eq(get_key(storage), OK);
+    storage_close(storage);
+    end();
+}
+
+/* RocksDB may be appending a record while the mark is set, and a power failure may cut that one. */
+TEST(the_mark_leaves_out_an_unfinished_record)
+{
+    struct rocks_manifest_mark mark = {0};
+    uint8_t record[RECORD];
+
+    begin();
+    torn_record(record);
+    append(record, RECORD / 2);
+    ck_assert_int_eq(rocks_manifest_set_mark(directory, &mark), 0);
+    ck_assert_int_eq((off_t)mark.size, size_of(manifest) - RECORD / 2);
+    append(record + RECORD / 2, RECORD / 2);
+    ck_assert(!rocks_manifest_is_short(directory));
+    end();
+}
+
+TEST(a_damaged_mark_is_ignored)
+{
+    char path[PATH_MAX];
+
+    begin();
+    struct storage *storage = open_store();
+    load_key(storage);
+    storage_close(storage);
+    (void)snprintf(path, sizeof(path), "%s/manifest-mark", directory);
+    int fd = open(path, O_WRONLY);
+    ck_assert_int_eq(pwrite(fd, "x", 1, 0), 1);
+    close(fd);
+    storage_close(open_store());
+    end();
+}
+
+UNIT_MAIN(the_loss_of_an_ingestion_is_detected, a_later_manifest_cannot_lose_an_ingestion_either,
+          the_loss_of_a_drop_is_detected_although_its_file_is_left,
+          a_changed_byte_before_the_mark_is_not_taken_for_a_torn_end,
+          a_torn_record_after_the_mark_loses_nothing, the_mark_leaves_out_an_unfinished_record,
+          a_damaged_mark_is_ignored, a_missing_manifest_falls_back_to_the_previous_one,
           an_unreadable_manifest_falls_back_to_the_previous_one, an_intact_file_is_not_torn,
           a_torn_end_is_cut_off_and_the_store_opens, the_backup_keeps_the_torn_record,
           a_file_that_ends_early_is_left_to_rocksdb, a_file_without_one_whole_record_is_not_cut)
