@@ -59,6 +59,27 @@ BANNED = {
     **dict.fromkeys(("atoi", "atol"), "errors look like 0; use bytes_to_i64"),
     "strtok": "it has hidden state",
     "alloca": "it has no bound; use an arena",
+    **dict.fromkeys(
+        """cnd_timedwait mq_timedreceive mq_timedsend mtx_timedlock pthread_cond_timedwait pthread_mutex_timedlock
+        pthread_rwlock_timedrdlock pthread_rwlock_timedwrlock pthread_timedjoin_np sem_timedwait""".split(),
+        "its deadline is on the wall clock; use a function that takes CLOCK_MONOTONIC",
+    ),
+}
+WALL_CLOCK = re.compile(
+    r"\b(?:(?:UV_)?CLOCK_REALTIME\w*|CLOCK_TAI)\b|(?<![\w.>])(?:time|ftime|timespec_get|(?:uv_)?gettimeofday)(?=\s*\()"
+)
+# The only files that may read the wall clock, each in one place, and what they need the date for.
+WALL_CLOCK_READERS = {
+    "cli/bug_report.c": "the name of the archive",
+    "cli/bug_report/archive.c": "the dates of the files",
+    "cli/check.c": "the expiry of a certificate",
+    "client/clock.c": "TTLs, the names of backups and the output of benchmarks",
+    "node/io/compactor.c": "the age of files, across restarts",
+    "node/io/datadir.c": "the name of a store that is set aside",
+    "node/io/departure.c": "the name of a store that is set aside",
+    "node/io/log.c": "the time of a line",
+    "node/io/loop.c": "TTLs and timestamps",
+    "storage/rocks_clock.c": "converting RocksDB's deadlines",
 }
 ALLOCATORS = {"malloc", "calloc", "realloc", "free", "strdup", "strndup"}
 IMPURE = set(
@@ -293,6 +314,15 @@ def check_product(source):
             yield source.line_at(body.start()), f"a function of {length} lines, at most {FUNCTION_LINES_MAX}"
 
 
+def check_wall_clock(source):
+    """A wall clock can be wrong or be set back, so no pause or timeout may depend on it."""
+    for found in list(WALL_CLOCK.finditer(source.code))[source.path in WALL_CLOCK_READERS :]:
+        yield (
+            source.line_at(found.start()),
+            f"{found[0]} reads the wall clock; use the monotonic one, or see WALL_CLOCK_READERS if you need a date",
+        )
+
+
 def check_header(source, own, sources):
     """A .c file declares everything that it exports in the header of the same name."""
     exported = sorted(name for name in own.defined - {"main"} if not name.startswith("__"))
@@ -336,7 +366,7 @@ def violations(sources, symbols, layers):
         if source.has_layer and os.path.dirname(path) not in layers.below:
             found.append((1, "the folder is not listed in cmake/layers.txt"))
         if source.is_product:
-            found += check_product(source)
+            found += [*check_product(source), *check_wall_clock(source)]
         if source.is_product and path.endswith(".c"):
             if path not in symbols:
                 found.append((1, "the file has not been built"))
