@@ -8,82 +8,42 @@
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
-#include <string.h>
 
-enum { POLL_MS = 200, LABEL_SIZE = 300, STATE_SIZE = 16, MEGABYTE = 1024 * 1024 };
+enum { POLL_MS = 200, LABEL_SIZE = 300, MEGABYTE = 1024 * 1024 };
 
-/* The reply to RF.COMPACT. */
-struct report {
-    char state[STATE_SIZE];
-    uint64_t done_bytes, total_bytes, freed_bytes;
-};
-
-/* Return whether `reply` is an array. If not, print the error and free the reply. */
-static bool expect_array(redisReply *reply, const struct redis_client *redis, const char *label)
+static bool has_state(const redisReply *report, const char *state)
 {
-    if (reply != NULL && reply->type == REDIS_REPLY_ARRAY) {
-        return true;
-    }
-    fprintf(stderr, "ringfort compact: %s: %s\n", label,
-            reply == NULL                      ? redis_client_error(redis)
-            : reply->type == REDIS_REPLY_ERROR ? reply->str
-                                               : "the server is not a Ringfort node");
-    freeReplyObject(reply);
-    return false;
+    return bytes_equal(redis_reply_bytes(redis_reply_field(report, "state")), bytes_of(state));
 }
 
-static void report_parse(const redisReply *map, struct report *out)
-{
-    *out = (struct report){0};
-    for (size_t i = 0; i + 1 < map->elements; i += 2) {
-        const char *name = map->element[i]->str != NULL ? map->element[i]->str : "";
-        const redisReply *value = map->element[i + 1];
-        if (strcmp(name, "state") == 0 && value->str != NULL) {
-            snprintf(out->state, sizeof(out->state), "%s", value->str);
-        } else if (strcmp(name, "done-bytes") == 0) {
-            out->done_bytes = (uint64_t)value->integer;
-        } else if (strcmp(name, "total-bytes") == 0) {
-            out->total_bytes = (uint64_t)value->integer;
-        } else if (strcmp(name, "freed-bytes") == 0) {
-            out->freed_bytes = (uint64_t)value->integer;
-        }
-    }
-}
-
-/* Start a compaction and show its progress until it ends. Return false after printing an error. */
-static bool follow(struct redis_client *redis, const char *label, struct report *report)
+/* Start a compaction and show its progress until it ends. Return the last reply to RF.COMPACT,
+ * which the caller frees, or NULL after printing an error. */
+static redisReply *follow(const struct target *target, struct redis_client *redis,
+                          const char *label)
 {
     struct progress progress = {0};
+    redisReply *report = redis_client_command(redis, "RF.COMPACT START");
+    struct retry retry = retry_begin(POLL_MS, RETRY_FOREVER);
 
     progress_begin(&progress);
-    for (struct retry retry = retry_begin(POLL_MS, RETRY_FOREVER); retry_next(&retry);) {
-        const char *action = retry.attempts == 1        ? "START"
-                             : interrupt_is_requested() ? "CANCEL"
-                                                        : "STATUS";
-        redisReply *reply = redis_client_command(redis, "RF.COMPACT %s", action);
-        if (reply == NULL || reply->type != REDIS_REPLY_ARRAY) {
-            progress_clear(&progress);
-        }
-        if (!expect_array(reply, redis, label)) {
-            return false;
-        }
-        report_parse(reply, report);
-        freeReplyObject(reply);
-        if (strcmp(report->state, "running") != 0) {
-            break;
-        }
-        progress_update(&progress, label, 0, report->done_bytes, report->total_bytes);
+    while (report != NULL && has_state(report, "running") && retry_next(&retry)) {
+        progress_update(&progress, label, 0,
+                        (uint64_t)redis_reply_field(report, "done-bytes")->integer,
+                        (uint64_t)redis_reply_field(report, "total-bytes")->integer);
+        freeReplyObject(report);
+        report = redis_client_command(redis, "RF.COMPACT %s",
+                                      interrupt_is_requested() ? "CANCEL" : "STATUS");
     }
     progress_clear(&progress);
-    return true;
+    return target_expect(target, redis, report, REDIS_REPLY_ARRAY);
 }
 
-static const char *failure_of(const struct report *report)
+static const char *failure_of(const redisReply *report)
 {
-    if (strcmp(report->state, "cancelled") == 0) {
+    if (has_state(report, "cancelled")) {
         return "the compaction was cancelled; the space that it has freed stays free";
     }
-    if (strcmp(report->state, "no-space") == 0) {
+    if (has_state(report, "no-space")) {
         return "the disk has too little free space; compaction needs 24 times write-buffer-bytes";
     }
     return "the compaction failed; see the node's log";
@@ -120,27 +80,26 @@ static bool compact_member(struct target target, const struct cluster_member *me
     struct redis_client *redis = target_connect_member(&target, member);
     uint64_t began_ms = clock_now_ms();
     char label[LABEL_SIZE];
-    struct report report;
 
     if (redis == NULL) {
         return false;
     }
     snprintf(label, sizeof(label), "%s:%d", member->host, member->port);
     bool has_discarded = discard_flushed(redis, label);
-    bool has_ended = follow(redis, label, &report);
+    redisReply *report = follow(&target, redis, label);
     redis_client_free(redis);
-    if (!has_ended) {
-        return false;
+    bool is_done = report != NULL && (has_state(report, "done") ||
+                                      flags_refuse("compact", "%s: %s", label, failure_of(report)));
+    if (is_done) {
+        printf("%s: compacted in %.1f s, %.1f MB freed\n", label,
+               (double)(clock_now_ms() - began_ms) / 1000,
+               (double)redis_reply_field(report, "freed-bytes")->integer / MEGABYTE);
     }
-    if (strcmp(report.state, "done") != 0) {
-        fprintf(stderr, "ringfort compact: %s: %s\n", label, failure_of(&report));
-        return false;
-    }
-    printf("%s: compacted in %.1f s, %.1f MB freed\n", label,
-           (double)(clock_now_ms() - began_ms) / 1000, (double)report.freed_bytes / MEGABYTE);
+    freeReplyObject(report);
     fflush(stdout);
-    return has_discarded ||
-           flags_refuse("compact", "%s: repeat this command once the node serves", label);
+    return is_done &&
+           (has_discarded ||
+            flags_refuse("compact", "%s: repeat this command once the node serves", label));
 }
 
 /* Compact the members of `target`, or all, even if some fail. Return whether all were compacted. */

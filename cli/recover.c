@@ -51,12 +51,13 @@ static int recover_members(const struct recover *recover)
         return 1;
     }
     redisReply *reply = redis_client_command_argv(redis, recover->is_accepted ? 2 : 1, command);
-    bool is_ok = reply != NULL && reply->type == REDIS_REPLY_STRING;
-    bool none_lost = is_ok && strncmp(reply->str, "lost: none\n", 11) == 0;
-    if (!is_ok) {
-        fprintf(stderr, "ringfort recover: %s:%d: %s\n", recover->target.host, recover->target.port,
-                redis_reply_problem(reply, redis));
-    } else if (none_lost) { /* For example, after a restore from a backup. */
+    reply = target_expect(&recover->target, redis, reply, REDIS_REPLY_STRING);
+    redis_client_free(redis);
+    if (reply == NULL) {
+        return 1;
+    }
+    if (strncmp(reply->str, "lost: none\n", 11) ==
+        0) { /* For example, after a restore from a backup. */
         printf("%s", reply->str);
         if (recover->is_accepted) {
             printf("The members can agree on changes again and are comparing all replicas; see "
@@ -81,8 +82,7 @@ static int recover_members(const struct recover *recover)
                reply->str, recover->target.host, recover->target.port);
     }
     freeReplyObject(reply);
-    redis_client_free(redis);
-    return is_ok ? 0 : 1;
+    return 0;
 }
 
 /* --- A node that has lost data ---------------------------------------------------------------- */

@@ -70,58 +70,34 @@ static bool repair_parse(struct repair *repair, int count, char **arguments)
                         SLOTS_COUNT - 1, slots);
 }
 
-static const redisReply *find_field(const redisReply *map, const char *name)
-{
-    for (size_t i = 0; i + 1 < map->elements; i += 2) {
-        if (map->element[i]->type == REDIS_REPLY_STRING &&
-            strcmp(map->element[i]->str, name) == 0) {
-            return map->element[i + 1];
-        }
-    }
-    return NULL;
-}
-
-static long long field(const redisReply *map, const char *name)
-{
-    const redisReply *value = find_field(map, name);
-
-    return value != NULL ? value->integer : 0;
-}
-
 /* Send `command` for the selected slots and return its reply, or NULL after printing an error. */
 static redisReply *send_command(const struct repair *repair, struct redis_client *redis,
-                                const char *command)
+                                const char *command, int type)
 {
     redisReply *reply = redis_client_command(redis, "%s %lld %lld", command,
                                              (long long)repair->first, (long long)repair->last);
-    if (reply == NULL || reply->type == REDIS_REPLY_ERROR) {
-        fprintf(stderr, "ringfort repair: %s:%d: %s\n", repair->target.host, repair->target.port,
-                redis_reply_problem(reply, redis));
-        freeReplyObject(reply);
-        return NULL;
-    }
-    return reply;
+
+    return target_expect(&repair->target, redis, reply, type);
 }
 
 static bool fetch_progress(const struct repair *repair, struct redis_client *redis,
                            struct progress *out)
 {
-    redisReply *reply = send_command(repair, redis, "RF.VERIFY");
+    redisReply *reply = send_command(repair, redis, "RF.VERIFY", REDIS_REPLY_ARRAY);
     if (reply == NULL) {
         return false;
     }
-    const redisReply *state = find_field(reply, "state");
+    const struct bytes state = redis_reply_bytes(redis_reply_field(reply, "state"));
     *out = (struct progress){
-        .identical = field(reply, "identical"),
-        .differing = field(reply, "differing"),
-        .unknown = field(reply, "unknown"),
-        .busy = field(reply, "busy"),
-        .oldest_ms = field(reply, "oldest-ms"),
-        .reading = field(reply, "scrubbing"),
-        .damaged = field(reply, "damaged"),
-        .comparing = field(reply, "comparing"),
-        .has_corrupt_file = state != NULL && state->type == REDIS_REPLY_STRING &&
-                            strcmp(state->str, "corrupt-file") == 0,
+        .identical = redis_reply_field(reply, "identical")->integer,
+        .differing = redis_reply_field(reply, "differing")->integer,
+        .unknown = redis_reply_field(reply, "unknown")->integer,
+        .busy = redis_reply_field(reply, "busy")->integer,
+        .oldest_ms = redis_reply_field(reply, "oldest-ms")->integer,
+        .reading = redis_reply_field(reply, "scrubbing")->integer,
+        .damaged = redis_reply_field(reply, "damaged")->integer,
+        .comparing = redis_reply_field(reply, "comparing")->integer,
+        .has_corrupt_file = bytes_equal(state, BYTES_LITERAL("corrupt-file")),
     };
     freeReplyObject(reply);
     return true;
@@ -195,7 +171,8 @@ static int repair_run(const struct repair *repair, struct redis_client *redis,
 {
     struct progress progress;
     long long begun = (long long)clock_now_ms();
-    redisReply *reply = send_command(repair, redis, repair->rebuild ? "RF.REPAIR" : "RF.SCRUB");
+    redisReply *reply = send_command(repair, redis, repair->rebuild ? "RF.REPAIR" : "RF.SCRUB",
+                                     REDIS_REPLY_INTEGER);
 
     if (reply == NULL) {
         return 1;

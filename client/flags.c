@@ -16,12 +16,17 @@ bool flags_refuse(const char *subcommand, const char *format, ...)
 {
     va_list arguments;
 
-    fprintf(stderr, "ringfort %s: ", subcommand);
     va_start(arguments, format);
-    vfprintf(stderr, format, arguments);
+    flags_vrefuse(subcommand, format, arguments);
     va_end(arguments);
-    fputc('\n', stderr);
     return false;
+}
+
+void flags_vrefuse(const char *subcommand, const char *format, va_list arguments)
+{
+    fprintf(stderr, "ringfort %s: ", subcommand);
+    vfprintf(stderr, format, arguments);
+    fputc('\n', stderr);
 }
 
 /* Return row `index` of both tables together, or NULL after the last one. */

@@ -6,6 +6,8 @@
 
 #include "base/base.h"
 
+#include <stdarg.h>
+
 /* One flag. Exactly one of the four pointers is set. It receives the value, and is left unchanged
  * if the flag is absent. A table of flags ends with a row without a name. */
 struct flag {
@@ -39,3 +41,4 @@ MUST_CHECK bool flags_parse(const struct syntax *syntax, const struct flag *shar
 /* Print "ringfort SUBCOMMAND: " and a line in printf's format to standard error. Return false. */
 __attribute__((format(printf, 2, 3))) bool flags_refuse(const char *subcommand, const char *format,
                                                         ...);
+PRINTF_LIKE(2, 0) void flags_vrefuse(const char *subcommand, const char *format, va_list arguments);

@@ -545,6 +545,18 @@ bool redis_reply_info_field(const redisReply *info, const char *field, char *out
     return at != NULL;
 }
 
+const redisReply *redis_reply_field(const redisReply *map, const char *name)
+{
+    static const redisReply ABSENT = {.type = REDIS_REPLY_NIL};
+
+    for (size_t i = 0; i + 1 < map->elements; i += 2) {
+        if (bytes_equal(redis_reply_bytes(map->element[i]), bytes_of(name))) {
+            return map->element[i + 1];
+        }
+    }
+    return &ABSENT;
+}
+
 const char *redis_reply_problem(const redisReply *reply, const struct redis_client *client)
 {
     return reply == NULL                      ? client->error

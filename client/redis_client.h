@@ -92,6 +92,8 @@ const char *redis_reply_error(const struct redisReply *reply);
  * reply is NULL, is an error or lacks the field. */
 MUST_CHECK bool redis_reply_info_field(const struct redisReply *info, const char *field, char *out,
                                        size_t size);
+/* Return the value of `name` in an array of names and values, or else a nil, whose number is 0. */
+const struct redisReply *redis_reply_field(const struct redisReply *map, const char *name);
 /* Return why `reply` of `client` is not the expected one, for a message: its error, or the failure
  * of the connection if it is NULL. The result is borrowed from either. */
 const char *redis_reply_problem(const struct redisReply *reply, const struct redis_client *client);

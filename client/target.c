@@ -222,6 +222,18 @@ struct redis_client *target_connect(const struct target *target)
     return NULL;
 }
 
+redisReply *target_expect(const struct target *target, const struct redis_client *client,
+                          redisReply *reply, int type)
+{
+    if (reply != NULL && reply->type == type) {
+        return reply;
+    }
+    (void)flags_refuse(target->subcommand, "%s:%d: %s", target->host, target->port,
+                       redis_reply_problem(reply, client));
+    freeReplyObject(reply);
+    return NULL;
+}
+
 /* Keep the members of the host whose shared port `target` is, or none if it is another port. */
 static void keep_host(struct cluster_client *cluster, const struct target *target)
 {

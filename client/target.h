@@ -43,6 +43,10 @@ MUST_CHECK bool target_name_cluster(const struct target *target, struct options 
 /* Connect, log in, and check --cluster, as every connection with target->options does. The caller
  * frees the connection. Return NULL after printing an error. */
 struct redis_client *target_connect(const struct target *target);
+/* Return `reply` of `client` if it has the hiredis `type`. Otherwise print an error, free the
+ * reply, and return NULL. */
+struct redisReply *target_expect(const struct target *target, const struct redis_client *client,
+                                 struct redisReply *reply, int type);
 /* Initialize `cluster` with the members that `target` stands for. A connection to the port that the
  * members of a host share reaches any of them, so that port stands for all, each with its own port.
  * With `is_cluster`, list all members that store data. A sole member has the name "". Return false

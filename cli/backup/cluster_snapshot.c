@@ -3,6 +3,7 @@
 #include "cli/backup/settings.h"
 #include "client/clock.h"
 #include "client/cluster_client.h"
+#include "client/flags.h"
 #include "client/interrupt.h"
 #include "client/retry.h"
 #include "ring/slot.h"
@@ -31,6 +32,16 @@ struct cluster_snapshot {
     uint64_t keepalive_ms;
     bool has_given_up; /* A request has reached the limit of its retries, and none has succeeded. */
 };
+
+PRINTF_LIKE(2, 3) static void report(struct cluster_snapshot *snapshot, const char *format, ...)
+{
+    va_list arguments;
+
+    progress_clear(snapshot->progress);
+    va_start(arguments, format);
+    flags_vrefuse(snapshot->options.subcommand, format, arguments);
+    va_end(arguments);
+}
 
 /* -- Connections. */
 
@@ -107,8 +118,7 @@ static bool find_members(struct cluster_snapshot *snapshot)
         }
     }
     if (!cluster->members[0].is_usable) {
-        fprintf(stderr, "ringfort %s: %s:%d: %s\n", options->subcommand, options->host,
-                options->port, cluster->members[0].problem);
+        report(snapshot, "%s:%d: %s", options->host, options->port, cluster->members[0].problem);
     }
     return cluster->members[0].is_usable;
 }
@@ -193,9 +203,8 @@ static bool source_read(struct cluster_snapshot *snapshot, struct cluster_member
     }
     if (reply == NULL) {
         cluster_member_disconnect(member); /* Further replies may be in flight. */
-        progress_clear(snapshot->progress);
-        fprintf(stderr, "ringfort %s: warning: lost %s (%s:%d): %s\n", snapshot->options.subcommand,
-                member->name, member->host, member->port, member->problem);
+        report(snapshot, "warning: lost %s (%s:%d): %s", member->name, member->host, member->port,
+               member->problem);
         return false;
     }
     if (arena != NULL) {
@@ -250,20 +259,17 @@ static bool io_receive(void *context, unsigned source, struct arena *arena, stru
 void cluster_snapshot_print_failure(struct cluster_snapshot *snapshot, const char *consequence)
 {
     const struct snapshot_reader *reader = cluster_snapshot_reader(snapshot);
-    const char *subcommand = snapshot->options.subcommand;
     uint32_t partitions_count = reader->sources->partitions_count;
     unsigned first = slot_partition_first(reader->failed_partition, partitions_count);
     unsigned last = slot_partition_first(reader->failed_partition + 1U, partitions_count) - 1U;
 
-    progress_clear(snapshot->progress);
     if (reader->failure == SNAPSHOT_FAILURE_CORRUPT) {
-        fprintf(stderr,
-                "ringfort %s: too few replicas can read a record in slots %u-%u; run `ringfort "
-                "repair --slots %u-%u` on them\n",
-                subcommand, first, last, first, last);
+        report(snapshot,
+               "too few replicas can read a record in slots %u-%u; run `ringfort "
+               "repair --slots %u-%u` on them",
+               first, last, first, last);
     } else if (reader->failure == SNAPSHOT_FAILURE_QUORUM) {
-        fprintf(stderr, "ringfort %s: too few replicas of slots %u-%u remain; %s\n", subcommand,
-                first, last, consequence);
+        report(snapshot, "too few replicas of slots %u-%u remain; %s", first, last, consequence);
     }
 }
 
@@ -339,12 +345,11 @@ static bool attempt(struct cluster_snapshot *snapshot)
 
 static void print_excluded(struct cluster_snapshot *snapshot, const char *prefix)
 {
-    progress_clear(snapshot->progress);
     for (unsigned i = 0; i < snapshot->cluster.count; i++) {
         const struct cluster_member *member = &snapshot->cluster.members[i];
         if (!member->is_usable) {
-            fprintf(stderr, "ringfort %s: %s %s (%s:%d): %s\n", snapshot->options.subcommand,
-                    prefix, member->name, member->host, member->port, member->problem);
+            report(snapshot, "%s %s (%s:%d): %s", prefix, member->name, member->host, member->port,
+                   member->problem);
         }
     }
 }
@@ -384,75 +389,9 @@ bool cluster_snapshot_take(struct cluster_snapshot *snapshot)
         progress_printf(snapshot->progress, "waiting for a quorum of every partition");
     }
     print_excluded(snapshot, "cannot use");
-    fprintf(stderr,
-            "ringfort %s: some partitions have too few available replicas, so acknowledged writes "
-            "could be missing; see `ringfort status`\n",
-            snapshot->options.subcommand);
+    report(snapshot, "some partitions have too few available replicas, so acknowledged writes "
+                     "could be missing; see `ringfort status`");
     return false;
-}
-
-/* -- Users. */
-
-bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *out)
-{
-    const char *problem = "no member is available";
-    char error[256];
-
-    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
-        if (!snapshot->cluster.members[i].is_usable) {
-            continue;
-        }
-        member_drain(&snapshot->cluster.members[i]);
-        redisReply *reply = redis_client_command(snapshot->cluster.members[i].client, "RF.USERS");
-        if (redis_reply_has_code(reply, "NOPERM")) {
-            fprintf(
-                stderr,
-                "ringfort %s: without permission for RF.USERS, the limits of users are left out\n",
-                snapshot->options.subcommand);
-            freeReplyObject(reply);
-            reply = redis_client_command(snapshot->cluster.members[i].client, "ACL LIST");
-        }
-        bool is_list = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
-        for (size_t j = 0; is_list && j < reply->elements; j++) {
-            buf_put(out, reply->element[j]->str, reply->element[j]->len);
-            buf_put_u8(out, '\n');
-        }
-        if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
-            snprintf(error, sizeof(error), "%s", reply->str);
-            problem = error;
-        }
-        freeReplyObject(reply);
-        if (is_list) {
-            return true;
-        }
-    }
-    fprintf(stderr, "ringfort %s: cannot list the users: %s\n", snapshot->options.subcommand,
-            problem);
-    return false;
-}
-
-void cluster_snapshot_list_settings(struct cluster_snapshot *snapshot, struct buf *out)
-{
-    for (unsigned i = 0; i < snapshot->cluster.count; i++) {
-        if (!snapshot->cluster.members[i].is_usable) {
-            continue;
-        }
-        member_drain(&snapshot->cluster.members[i]);
-        redisReply *reply =
-            redis_client_command(snapshot->cluster.members[i].client, "RF.CONFIG LIST");
-        bool is_list = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
-        if (is_list) {
-            settings_put(reply, out);
-        }
-        freeReplyObject(reply);
-        if (is_list) {
-            return;
-        }
-    }
-    fprintf(stderr,
-            "ringfort %s: warning: the settings of CONFIG SET are left out; the user needs "
-            "`+rf.config|list`\n",
-            snapshot->options.subcommand);
 }
 
 /* -- Holds. */
@@ -509,9 +448,8 @@ static bool command_any(struct cluster_snapshot *snapshot, size_t count,
         }
         progress_printf(snapshot->progress, "waiting for the cluster: %s", problem);
     }
-    progress_clear(snapshot->progress);
-    fprintf(stderr, "ringfort %s: RF.SNAPSHOT %.*s has failed: %s\n", snapshot->options.subcommand,
-            (int)arguments[1].size, arguments[1].data, problem);
+    report(snapshot, "RF.SNAPSHOT %.*s has failed: %s", (int)arguments[1].size, arguments[1].data,
+           problem);
     return false;
 }
 
@@ -552,52 +490,105 @@ bool cluster_snapshot_release_hold(struct cluster_snapshot *snapshot, const char
     return command_any(snapshot, ARRAY_COUNT(arguments), arguments);
 }
 
-/* -- Counts. */
+/* -- Users, settings and counts. */
 
-/* Send a command to a source, and return its reply, which the caller frees. An error reply does not
- * exclude the member. Return NULL if the member has failed. */
-static redisReply *member_ask(struct cluster_member *member, const char *command, uint64_t argument)
+/* Send a command to the sources in turn, the nearest first, until one replies with the hiredis
+ * `type`. Return that reply, or else the last one or NULL; the caller frees it. An error reply does
+ * not exclude a member. */
+static redisReply *ask_sources(struct cluster_snapshot *snapshot, const char *command, int type)
 {
-    member_drain(member);
-    redis_client_set_timeout(member->client, TAKE_TIMEOUT_MS);
-    redisReply *reply = redis_client_command(member->client, command, (unsigned long long)argument);
-    if (reply == NULL) {
-        cluster_member_exclude(member, redis_client_error(member->client));
-        cluster_member_disconnect(member);
+    const struct cluster_client *cluster = &snapshot->cluster;
+    const struct cluster_member *nearest = nearest_source(snapshot);
+    redisReply *last = NULL;
+
+    for (unsigned i = 0; nearest != NULL && i < cluster->count; i++) {
+        struct cluster_member *member =
+            &cluster->members[((size_t)(nearest - cluster->members) + i) % cluster->count];
+        if (!member->is_usable) {
+            continue;
+        }
+        member_drain(member);
+        redisReply *reply = redis_client_command(member->client, command);
+        if (reply == NULL) {
+            (void)cluster_client_check(&snapshot->cluster, member, NULL, type);
+            continue;
+        }
+        freeReplyObject(last);
+        last = reply;
+        if (reply->type == type) {
+            break;
+        }
     }
-    return reply;
+    return last;
 }
 
+bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *out)
+{
+    redisReply *reply = ask_sources(snapshot, "RF.USERS", REDIS_REPLY_ARRAY);
+
+    if (redis_reply_has_code(reply, "NOPERM")) {
+        report(snapshot, "without permission for RF.USERS, the limits of users are left out");
+        freeReplyObject(reply);
+        reply = ask_sources(snapshot, "ACL LIST", REDIS_REPLY_ARRAY);
+    }
+    bool is_list = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
+    for (size_t i = 0; is_list && i < reply->elements; i++) {
+        buf_put_bytes(out, redis_reply_bytes(reply->element[i]));
+        buf_put_u8(out, '\n');
+    }
+    if (!is_list) {
+        report(snapshot, "cannot list the users: %s",
+               reply != NULL ? redis_reply_problem(reply, NULL) : "no member is available");
+    }
+    freeReplyObject(reply);
+    return is_list;
+}
+
+void cluster_snapshot_list_settings(struct cluster_snapshot *snapshot, struct buf *out)
+{
+    redisReply *reply = ask_sources(snapshot, "RF.CONFIG LIST", REDIS_REPLY_ARRAY);
+
+    if (reply != NULL && reply->type == REDIS_REPLY_ARRAY) {
+        settings_put(reply, out);
+    } else {
+        report(snapshot, "warning: the settings of CONFIG SET are left out; the user needs "
+                         "`+rf.config|list`");
+    }
+    freeReplyObject(reply);
+}
+
+/* A count involves all members, so only one of them is asked. */
 bool cluster_snapshot_count_keys(struct cluster_snapshot *snapshot, uint64_t keys[QUORUM_DATABASES])
 {
     struct cluster_member *member = reach_source(snapshot);
-    redisReply *reply = member != NULL ? member_ask(member, "RF.SNAPSHOT KEYS", 0) : NULL;
-    bool is_counted = reply != NULL && reply->elements == QUORUM_DATABASES;
 
+    if (member == NULL) {
+        return false;
+    }
+    member_drain(member);
+    redis_client_set_timeout(member->client, TAKE_TIMEOUT_MS);
+    redisReply *reply = redis_client_command(member->client, "RF.SNAPSHOT KEYS");
+    bool is_counted = reply != NULL && reply->elements == QUORUM_DATABASES;
     for (unsigned i = 0; i < QUORUM_DATABASES && is_counted; i++) {
         keys[i] = (uint64_t)MAX(reply->element[i]->integer, 0LL);
+    }
+    if (reply == NULL) {
+        (void)cluster_client_check(&snapshot->cluster, member, NULL, REDIS_REPLY_ARRAY);
     }
     freeReplyObject(reply);
     return is_counted;
 }
 
+/* The members share the count, so one reply suffices. */
 uint64_t cluster_snapshot_damage_count(struct cluster_snapshot *snapshot, uint64_t count)
 {
-    struct cluster_member *nearest = reach_source(snapshot);
-    uint64_t highest = 0;
-    bool is_answered = false;
+    char command[64];
 
-    /* The members share the count, so one reply suffices. */
-    for (unsigned i = 0; nearest != NULL && i < snapshot->cluster.count && !is_answered; i++) {
-        size_t index =
-            ((size_t)(nearest - snapshot->cluster.members) + i) % snapshot->cluster.count;
-        struct cluster_member *member = &snapshot->cluster.members[index];
-        redisReply *reply =
-            member->is_usable ? member_ask(member, "RF.SNAPSHOT DAMAGE %llu", count) : NULL;
-        is_answered = reply != NULL && reply->type == REDIS_REPLY_INTEGER;
-        highest = is_answered ? (uint64_t)reply->integer : 0;
-        freeReplyObject(reply);
-    }
+    snprintf(command, sizeof(command), "RF.SNAPSHOT DAMAGE %llu", (unsigned long long)count);
+    (void)reach_source(snapshot);
+    redisReply *reply = ask_sources(snapshot, command, REDIS_REPLY_INTEGER);
+    uint64_t highest = reply != NULL ? (uint64_t)reply->integer : 0;
+    freeReplyObject(reply);
     return highest;
 }
 
@@ -608,11 +599,8 @@ uint64_t cluster_snapshot_report_damage(struct cluster_snapshot *snapshot)
     uint64_t count = cluster_snapshot_damage_count(snapshot, (present + 1) | 1);
 
     if (count == 0) {
-        progress_clear(snapshot->progress);
-        fprintf(stderr,
-                "ringfort %s: warning: no member has raised the alert for a damaged backup; that "
-                "needs permission for RF.SNAPSHOT\n",
-                snapshot->options.subcommand);
+        report(snapshot, "warning: no member has raised the alert for a damaged backup; that "
+                         "needs permission for RF.SNAPSHOT");
     }
     return count;
 }

@@ -6,6 +6,7 @@
 #include "cli/backup/settings.h"
 #include "cli/backup/survey.h"
 #include "cli/bulk/capacity.h"
+#include "client/flags.h"
 #include "config/options.h"
 #include "quorum/record/key.h"
 
@@ -37,11 +38,9 @@ PRINTF_LIKE(2, 3) static void refuse(struct restore *restore, const char *format
 
     restore->is_refused = true;
     progress_clear(loader_progress(restore->loader));
-    fputs("ringfort restore: ", stderr);
     va_start(arguments, format);
-    vfprintf(stderr, format, arguments);
+    flags_vrefuse("restore", format, arguments);
     va_end(arguments);
-    fputc('\n', stderr);
 }
 
 static bool goes_on(struct restore *restore)

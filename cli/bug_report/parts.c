@@ -101,12 +101,11 @@ static void put_info(const redisReply *reply, struct buf *out)
 static void put_settings(const redisReply *reply, struct buf *out)
 {
     for (unsigned i = 0; i < options_count(); i++) {
-        for (size_t at = 0; at + 1 < reply->elements; at += 2) {
-            if (bytes_equal(redis_reply_bytes(reply->element[at]), bytes_of(options_key(i)))) {
-                buf_printf(out, "%s = ", options_key(i));
-                buf_put_bytes(out, redis_reply_bytes(reply->element[at + 1]));
-                buf_put_u8(out, '\n');
-            }
+        const redisReply *value = redis_reply_field(reply, options_key(i));
+        if (value->type != REDIS_REPLY_NIL) {
+            buf_printf(out, "%s = ", options_key(i));
+            buf_put_bytes(out, redis_reply_bytes(value));
+            buf_put_u8(out, '\n');
         }
     }
 }
