@@ -18,6 +18,11 @@ bool bytes_equal(struct bytes a, struct bytes b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
+bool bytes_starts_with(struct bytes text, struct bytes prefix)
+{
+    return prefix.size <= text.size && bytes_equal((struct bytes){text.data, prefix.size}, prefix);
+}
+
 int bytes_compare(struct bytes a, struct bytes b)
 {
     size_t common = MIN(a.size, b.size);
@@ -241,6 +246,12 @@ void buf_put_varint(struct buf *buf, uint64_t value)
     buf->size += size;
 }
 
+void buf_put_sized(struct buf *buf, struct bytes bytes)
+{
+    buf_put_varint(buf, bytes.size);
+    buf_put_bytes(buf, bytes);
+}
+
 void buf_printf(struct buf *buf, const char *format, ...)
 {
     va_list arguments, again;
@@ -347,6 +358,11 @@ struct bytes reader_bytes(struct reader *reader, size_t size)
 {
     const uint8_t *at = reader_take(reader, size);
     return at != NULL ? (struct bytes){at, size} : (struct bytes){NULL, 0};
+}
+
+struct bytes reader_sized(struct reader *reader)
+{
+    return reader_bytes(reader, reader_varint(reader));
 }
 
 size_t reader_left(const struct reader *reader)

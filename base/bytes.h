@@ -22,6 +22,8 @@ struct bytes bytes_of(const char *text);
 bool bytes_equal(struct bytes a, struct bytes b);
 /* Compare lexicographically, with a prefix before any longer slice. Return <0, 0 or >0. */
 int bytes_compare(struct bytes a, struct bytes b);
+/* Return whether `text` begins with `prefix`. */
+bool bytes_starts_with(struct bytes text, struct bytes prefix);
 /* Return whether `a` equals the ASCII string `text`, ignoring case. */
 bool bytes_equal_nocase(struct bytes a, const char *text);
 /* Like bytes_equal_nocase, but `a` ends at its first NUL byte. Redis matches command options this
@@ -62,6 +64,8 @@ void buf_put_be32(struct buf *buf, uint32_t value);
 void buf_put_be64(struct buf *buf, uint64_t value);
 /* Append an unsigned LEB128 integer (1 to 10 bytes). */
 void buf_put_varint(struct buf *buf, uint64_t value);
+/* Append the size of a slice as a varint, and then the slice. */
+void buf_put_sized(struct buf *buf, struct bytes bytes);
 /* Append formatted text without a terminating NUL. One spare byte must fit below size_max. */
 void buf_printf(struct buf *buf, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Extend the buffer by `size` uninitialised bytes and return their address, which is valid until
@@ -93,6 +97,8 @@ uint64_t reader_be64(struct reader *reader);
 uint64_t reader_varint(struct reader *reader);
 /* Read `size` bytes. The result points into the input. */
 struct bytes reader_bytes(struct reader *reader, size_t size);
+/* Read what buf_put_sized has written. The result points into the input. */
+struct bytes reader_sized(struct reader *reader);
 /* Return the number of unread bytes, or 0 after a failure. */
 size_t reader_left(const struct reader *reader);
 /* Return whether the whole input was read without a failure. */

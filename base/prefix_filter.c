@@ -3,13 +3,12 @@
 void prefix_list_put(struct buf *list, struct bytes prefix)
 {
     ASSERT(prefix.size > 0);
-    buf_put_varint(list, prefix.size);
-    buf_put_bytes(list, prefix);
+    buf_put_sized(list, prefix);
 }
 
 static void advance(struct prefix_filter *filter)
 {
-    filter->prefix = reader_bytes(&filter->rest, (size_t)reader_varint(&filter->rest));
+    filter->prefix = reader_sized(&filter->rest);
 }
 
 struct prefix_filter prefix_filter_of(struct bytes list)

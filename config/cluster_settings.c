@@ -5,8 +5,8 @@ bool cluster_settings_next(struct reader *list, struct cluster_setting *out)
     if (reader_left(list) == 0) {
         return false;
     }
-    out->name = reader_bytes(list, reader_varint(list));
-    out->value = reader_bytes(list, reader_varint(list));
+    out->name = reader_sized(list);
+    out->value = reader_sized(list);
     return !list->failed;
 }
 
@@ -35,10 +35,8 @@ bool cluster_settings_find(struct bytes list, struct bytes name, struct bytes *v
 
 static void put(struct buf *list, struct bytes name, struct bytes value)
 {
-    buf_put_varint(list, name.size);
-    buf_put_bytes(list, name);
-    buf_put_varint(list, value.size);
-    buf_put_bytes(list, value);
+    buf_put_sized(list, name);
+    buf_put_sized(list, value);
 }
 
 void cluster_settings_set(struct buf *list, struct bytes name, const struct bytes *value)

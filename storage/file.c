@@ -18,6 +18,24 @@ const char *file_error_text(int error)
                           : strerror(error);
 }
 
+bool file_read_all(const char *path, struct buf *out)
+{
+    FILE *file = fopen(path, "rbe");
+    uint8_t part[32 * 1024];
+    size_t size = sizeof(part);
+
+    if (file == NULL) {
+        return false;
+    }
+    while (size == sizeof(part)) {
+        size = fread(part, 1, sizeof(part), file);
+        buf_put(out, part, size);
+    }
+    bool is_complete = ferror(file) == 0;
+    (void)fclose(file); /* Closing a read-only file cannot lose data. */
+    return is_complete;
+}
+
 int file_write_all(int fd, struct bytes bytes)
 {
     for (size_t at = 0; at < bytes.size;) {

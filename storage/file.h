@@ -1,4 +1,4 @@
-/* storage/file.h - creates, writes and replaces files.
+/* storage/file.h - reads, creates, writes and replaces files.
  *
  * A subcommand may run as root in a directory in which other users write. They can put a symbolic
  * link, a hard link or a file of their own at any name. The functions here therefore write only to
@@ -6,8 +6,8 @@
  * directories of a path, they follow only the links of this user and of root. chaos/folder.py has
  * the same rules.
  *
- * Functions that return a descriptor return -1 and set errno on failure. The others return 0 or an
- * errno value. */
+ * Functions that return a descriptor return -1 and set errno on failure. Others that return an int
+ * return 0 or an errno value. */
 #pragma once
 
 #include "base/bytes.h"
@@ -19,6 +19,8 @@
  */
 const char *file_error_text(int error);
 
+/* Append the contents of the file `path` to `out`. Return false if it cannot be read to its end. */
+bool file_read_all(const char *path, struct buf *out);
 /* Write all bytes, also to a descriptor that does not block. A failure also sets errno. */
 MUST_CHECK int file_write_all(int fd, struct bytes bytes);
 

@@ -79,21 +79,3 @@ bool rocks_log_next(struct rocks_log *log, struct bytes *head)
     }
     return false;
 }
-
-bool rocks_log_read_file(const char *path, struct buf *out)
-{
-    FILE *file = fopen(path, "rbe");
-    uint8_t part[BLOCK_SIZE];
-    size_t size = 0;
-
-    if (file == NULL) {
-        return false;
-    }
-    do {
-        size = fread(part, 1, sizeof(part), file);
-        buf_put(out, part, size);
-    } while (size == sizeof(part));
-    bool complete = ferror(file) == 0;
-    (void)fclose(file); /* Closing a read-only file cannot lose data. */
-    return complete;
-}

@@ -23,8 +23,6 @@ struct rocks_log {
     uint8_t head[ROCKS_LOG_HEAD_SIZE];
 };
 
-/* Append the contents of the file `path` to `out`. Return false if it cannot be read completely. */
-bool rocks_log_read_file(const char *path, struct buf *out);
 /* Set *head to at most the first ROCKS_LOG_HEAD_SIZE bytes of the next record, valid until the next
  * call. Return false if no complete record follows. */
 bool rocks_log_next(struct rocks_log *log, struct bytes *head);

@@ -31,7 +31,7 @@ static bool manifest_path(const char *directory, char *path, size_t path_size)
     struct buf name;
     buf_init(&name, SIZE_MAX);
     int size = snprintf(path, path_size, "%s/CURRENT", directory);
-    bool found = size > 0 && (size_t)size < path_size && rocks_log_read_file(path, &name) &&
+    bool found = size > 0 && (size_t)size < path_size && file_read_all(path, &name) &&
                  name.size > 10 && name.size < NAME_MAX && memcmp(name.data, "MANIFEST-", 9) == 0 &&
                  name.data[name.size - 1] == '\n' && memchr(name.data, '/', name.size) == NULL;
     if (found) {
@@ -49,7 +49,7 @@ bool rocks_manifest_is_torn(const char *directory, char *path, size_t path_size,
     bool torn = false;
 
     buf_init(&data, SIZE_MAX);
-    if (manifest_path(directory, path, path_size) && rocks_log_read_file(path, &data)) {
+    if (manifest_path(directory, path, path_size) && file_read_all(path, &data)) {
         struct rocks_log log = {.file = buf_bytes(&data), .verifies = true};
         struct bytes head;
         while (rocks_log_next(&log, &head)) {
@@ -217,8 +217,7 @@ bool rocks_manifest_read(const char *directory, struct rocks_manifest_state *out
     struct buf data;
 
     buf_init(&data, SIZE_MAX);
-    bool is_valid =
-        manifest_path(directory, path, sizeof(path)) && rocks_log_read_file(path, &data);
+    bool is_valid = manifest_path(directory, path, sizeof(path)) && file_read_all(path, &data);
     if (is_valid) {
         struct rocks_log log = {.file = buf_bytes(&data), .verifies = true};
         struct rocks_manifest_state state = {.number = number_of(strrchr(path, '/') + 1)};

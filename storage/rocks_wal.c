@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "storage/directory.h"
+#include "storage/file.h"
 #include "storage/rocks_log.h"
 #include "storage/rocks_manifest.h"
 
@@ -136,7 +137,7 @@ struct rocks_wal_gap rocks_wal_find_gap(const char *directory)
         char path[PATH_MAX];
         path_of(directory, files.numbers[i], path);
         buf_clear(&contents);
-        is_readable = rocks_log_read_file(path, &contents);
+        is_readable = file_read_all(path, &contents);
         if (is_readable) {
             gap = follow_file(&manifest, files.numbers[i], buf_bytes(&contents), &next);
             if (files.numbers[i] < manifest.wal_flushed) {
@@ -166,7 +167,7 @@ bool rocks_wal_is_intact(const char *directory)
         struct bytes head;
         path_of(directory, files.numbers[i], path);
         buf_clear(&contents);
-        is_intact = rocks_log_read_file(path, &contents);
+        is_intact = file_read_all(path, &contents);
         struct rocks_log log = {.file = buf_bytes(&contents), .verifies = true};
         while (rocks_log_next(&log, &head)) {
         }

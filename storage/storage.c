@@ -59,10 +59,8 @@ static void pack(struct storage_entry *entries, size_t *count, struct arena *are
     }
     struct buf packed = arena_buf(arena, size);
     for (size_t i = 0; i < *count; i++) {
-        buf_put_varint(&packed, entries[i].key.size);
-        buf_put_bytes(&packed, entries[i].key);
-        buf_put_varint(&packed, entries[i].value.size);
-        buf_put_bytes(&packed, entries[i].value);
+        buf_put_sized(&packed, entries[i].key);
+        buf_put_sized(&packed, entries[i].value);
     }
     entries[0] = (struct storage_entry){entries[*count - 1].key, buf_bytes(&packed)};
     *count = 1;

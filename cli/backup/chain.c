@@ -585,7 +585,7 @@ static bool cursor_take_entry(struct chain_pass *pass, struct cursor *cursor)
     if (reader_left(&cursor->in) == 0 && !cursor_open_frame(pass, cursor)) {
         return false;
     }
-    cursor->key = frame_field(&cursor->in);
+    cursor->key = reader_sized(&cursor->in);
     uint64_t size = reader_varint(&cursor->in), left = reader_left(&cursor->in);
     cursor->record = reader_bytes(&cursor->in, MIN(size, left));
     if (cursor->in.failed || (size >= left && size != left + cursor->tail_size) ||

@@ -92,7 +92,7 @@ uint64_t digest_of_record(const struct rdb_record *record)
     } else {
         for (struct reader *in = &input.reader; reader_left(in) > 0 && !in->failed;) {
             uint64_t offset = reader_varint(in);
-            on_part(&digest, offset, reader_bytes(in, (size_t)reader_varint(in)));
+            on_part(&digest, offset, reader_sized(in));
         }
         digest.size = record->decoded_size;
     }

@@ -59,14 +59,3 @@ bool frame_read(struct frame_codec *codec, uint8_t *out, size_t size)
     codec->input = (struct bytes){codec->input.data + input.pos, input.size - input.pos};
     return !ZSTD_isError(result) && output.pos == size;
 }
-
-void frame_put_field(struct buf *out, struct bytes field)
-{
-    buf_put_varint(out, field.size);
-    buf_put_bytes(out, field);
-}
-
-struct bytes frame_field(struct reader *in)
-{
-    return reader_bytes(in, (size_t)reader_varint(in));
-}

@@ -21,8 +21,3 @@ MUST_CHECK bool frame_split(struct bytes *frames, struct bytes *frame, uint64_t 
 void frame_open(struct frame_codec *codec, struct bytes frame);
 /* Write the next `size` bytes of its contents to `out`. Return false if the frame is malformed. */
 MUST_CHECK bool frame_read(struct frame_codec *codec, uint8_t *out, size_t size);
-
-/* Append a varint size and the bytes. */
-void frame_put_field(struct buf *out, struct bytes field);
-/* Read such a field, which points into the input. */
-struct bytes frame_field(struct reader *in);

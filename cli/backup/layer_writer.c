@@ -233,8 +233,8 @@ bool layer_writer_add(struct layer_writer *writer, uint16_t partition, struct by
     struct stream *stream = stream_of(writer, index);
 
     writer->has_libraries[partition] |= !key_is_page(key) && key_database(key) >= QUORUM_DATABASES;
-    frame_put_field(&stream->entries, key);
-    frame_put_field(&stream->entries, encode_record(writer, object));
+    buf_put_sized(&stream->entries, key);
+    buf_put_sized(&stream->entries, encode_record(writer, object));
     if (stream->entries.size < MIN((size_t)FRAME_SIZE, writer->file_size)) {
         return true;
     }

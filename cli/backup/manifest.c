@@ -119,11 +119,11 @@ static void encode(const struct layer_name *name, const struct manifest *manifes
     buf_put_varint(out, (uint64_t)manifest->wall_ms);
     buf_put_varint(out, (uint64_t)manifest->previous_ms);
     buf_put_varint(out, manifest->files_count);
-    frame_put_field(out, manifest->users);
+    buf_put_sized(out, manifest->users);
     buf_put_varint(out, manifest->partitions_count);
     for (uint32_t p = 0; p < manifest->partitions_count; p++) {
         buf_put_varint(out, manifest->partitions[p].replaced);
-        frame_put_field(out, manifest->partitions[p].cursor);
+        buf_put_sized(out, manifest->partitions[p].cursor);
     }
     buf_put_varint(out, manifest->segments_count);
     for (size_t i = 0; i < manifest->segments_count; i++) {
@@ -139,7 +139,7 @@ static void encode(const struct layer_name *name, const struct manifest *manifes
         if (manifest->fields[tag].size > 0 &&
             (tag < MANIFEST_TAG_HAS_COPY || tag > MANIFEST_TAG_MAC)) {
             buf_put_varint(out, tag);
-            frame_put_field(out, manifest->fields[tag]);
+            buf_put_sized(out, manifest->fields[tag]);
         }
     }
 }
@@ -155,7 +155,7 @@ bool manifest_put(struct location *location, const struct layer_name *name,
     buf_init(&contents, SIZE_MAX);
     encode(name, manifest, &body);
     buf_put_varint(&body, MANIFEST_TAG_HAS_COPY);
-    frame_put_field(&body, BYTES_LITERAL("\1"));
+    buf_put_sized(&body, BYTES_LITERAL("\1"));
     if (name->is_encrypted) {
         authenticate(location, name, manifest, &body);
     }
@@ -211,7 +211,7 @@ static void decode_fields(struct reader *in, struct manifest *manifest)
     memset(manifest->fields, 0, sizeof(manifest->fields));
     while (!in->failed && reader_left(in) > 0) {
         uint64_t tag = reader_varint(in);
-        const struct bytes field = frame_field(in);
+        const struct bytes field = reader_sized(in);
         if (tag < MANIFEST_TAGS_COUNT) {
             manifest->fields[tag] = field;
         }
@@ -250,7 +250,7 @@ static bool decode(struct bytes body, size_t file_size, const struct layer_name 
     manifest->wall_ms = (int64_t)reader_varint(&in);
     manifest->previous_ms = (int64_t)reader_varint(&in);
     manifest->files_count = reader_varint(&in);
-    manifest->users = frame_field(&in);
+    manifest->users = reader_sized(&in);
     uint64_t count = reader_varint(&in);
     if (!are_users(manifest->users) || count > SLOTS_COUNT ||
         !slot_partitions_count_valid((uint32_t)count)) {
@@ -260,7 +260,7 @@ static bool decode(struct bytes body, size_t file_size, const struct layer_name 
     manifest->partitions = ARENA_ARRAY(arena, struct manifest_partition, count);
     for (uint32_t p = 0; p < count; p++) {
         manifest->partitions[p].replaced = (uint32_t)reader_varint(&in);
-        manifest->partitions[p].cursor = frame_field(&in);
+        manifest->partitions[p].cursor = reader_sized(&in);
     }
     decode_segments(&in, file_size, arena, manifest);
     manifest->feature_level = reader_u8(&in);

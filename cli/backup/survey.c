@@ -76,7 +76,7 @@ static void on_reply(void *context, struct bytes note, const redisReply *reply)
     unsigned database = reader_u8(&in);
     enum probe probe = reader_u8(&in);
     uint64_t size = reader_varint(&in);
-    const struct bytes key = frame_field(&in);
+    const struct bytes key = reader_sized(&in);
 
     if (survey->depth == SURVEY_EXACT) {
         if (!is_same(probe, reply, &in)) {
@@ -146,7 +146,7 @@ static bool ask(struct survey *survey, const struct value *value, uint64_t size)
     buf_put_u8(note, (uint8_t)record->database);
     buf_put_u8(note, (uint8_t)probe);
     buf_put_varint(note, size);
-    frame_put_field(note, record->key);
+    buf_put_sized(note, record->key);
     for (uint32_t i = is_exact ? value->count - 1 : 0; i < value->count; i++) {
         const struct bytes body = value->records[i].body;
         buf_put_be64(note, probe == PROBE_STRING          ? hash_xxh3(body)

@@ -67,7 +67,7 @@ static bool get_pages(void *context, const struct bytes *keys, unsigned count, s
         if (offset != NULL) {
             struct reader in = reader_of(values->pages_bytes);
             (void)reader_bytes(&in, *offset + KEY_PAGE_SIZE);
-            const struct version page = {.kind = VERSION_VALUE, .payload = frame_field(&in)};
+            const struct version page = {.kind = VERSION_VALUE, .payload = reader_sized(&in)};
             objects[i].versions = arena_copy(arena, &page, sizeof(page));
             objects[i].versions_count = 1;
         } else if (values->losses->unreadable.databases[MANIFEST_PAGES][key_slot(keys[i])] != 0) {
@@ -98,7 +98,7 @@ static bool collect_pages(struct values *values, struct page_scan *scan, uint64_
             buf_put(&values->page_offsets, &values->pages.size, sizeof(uint64_t));
             buf_clear(&values->text);
             buf_put_bytes(&values->text, scan->key);
-            frame_put_field(&values->text, top->payload);
+            buf_put_sized(&values->text, top->payload);
             scratch_append(&values->pages, buf_bytes(&values->text));
         }
     }
@@ -112,7 +112,7 @@ static bool take_waiting_head(struct values *values, struct bytes heads, uint64_
     struct version head;
 
     (void)reader_bytes(&in, offset);
-    const struct bytes key = frame_field(&in);
+    const struct bytes key = reader_sized(&in);
     version_decode(&in, &head);
     struct key_parts parts;
     if (in.failed || key_decode(key, &parts) != OK) {
@@ -171,7 +171,7 @@ static bool add_waiting_head(void *context, struct bytes key, const struct versi
     const struct bytes page = page_key(&values->arena, id, PAGE_DESCRIPTOR);
     be64_set(offset, values->heads.size);
     buf_clear(&values->text);
-    frame_put_field(&values->text, key);
+    buf_put_sized(&values->text, key);
     version_encode(head, &values->text);
     scratch_append(&values->heads, buf_bytes(&values->text));
     values->partitions[slot_partition(key_slot(page), partitions_count)] = true;

@@ -38,11 +38,6 @@ static void put_unchanged(const redisReply *reply, struct buf *out)
 
 /* --- INFO ------------------------------------------------------------------------------------- */
 
-static bool starts_with(struct bytes text, const char *prefix)
-{
-    return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
-}
-
 /* Append `errorstat_CODE:count=N` with a code that is safe. The original can contain any byte but a
  * space, even a line end. A fragment of it is dropped. */
 static void put_error_count(struct bytes line, struct buf *out)
@@ -50,11 +45,12 @@ static void put_error_count(struct bytes line, struct buf *out)
     static const char PREFIX[] = "errorstat_", COUNT[] = ":count=";
     const uint8_t *colon = memrchr(line.data, ':', line.size);
 
-    if (!starts_with(line, PREFIX) || colon == NULL) {
+    if (!bytes_starts_with(line, bytes_of(PREFIX)) || colon == NULL) {
         return;
     }
     const uint8_t *code = line.data + strlen(PREFIX);
-    if (starts_with((struct bytes){colon, (size_t)(line.data + line.size - colon)}, COUNT)) {
+    if (bytes_starts_with((struct bytes){colon, (size_t)(line.data + line.size - colon)},
+                          bytes_of(COUNT))) {
         buf_printf(out, "%s%s%s%llu\n", PREFIX,
                    parts_error_code((struct bytes){code, (size_t)(colon - code)}), COUNT,
                    strtoull((const char *)colon + strlen(COUNT), NULL, 10));
@@ -82,15 +78,15 @@ static void put_info(const redisReply *reply, struct buf *out)
     for (const char *at = reply->str, *next;
          (next = memmem(at, (size_t)(end - at), "\r\n", 2)) != NULL; at = next + 2) {
         const struct bytes line = {(const uint8_t *)at, (size_t)(next - at)};
-        bool is_field = line.size > 0 && !starts_with(line, "# ");
-        if (is_field && starts_with(title, "# Errorstats")) {
+        bool is_field = line.size > 0 && !bytes_starts_with(line, bytes_of("# "));
+        if (is_field && bytes_starts_with(title, bytes_of("# Errorstats"))) {
             put_error_count(line, out);
-        } else if (is_field && starts_with(title, "# Users")) {
+        } else if (is_field && bytes_starts_with(title, bytes_of("# Users"))) {
             put_user(line, out);
         } else {
             buf_printf(out, "%.*s\n", (int)line.size, at);
         }
-        if (starts_with(line, "# ")) {
+        if (bytes_starts_with(line, bytes_of("# "))) {
             title = line;
         }
     }

@@ -34,7 +34,7 @@ bool key_sample_next(struct reader *keys, struct sampled_key *key)
     key->database = reader_u8(keys);
     key->is_first = reader_u8(keys) != 0;
     key->expiry_ms = (int64_t)reader_be64(keys);
-    key->name = reader_bytes(keys, reader_varint(keys));
+    key->name = reader_sized(keys);
     return true;
 }
 
@@ -50,8 +50,7 @@ static bool put(struct key_sample *sample, const struct sampled_key *key)
     buf_put_u8(&sample->keys, (uint8_t)key->database);
     buf_put_u8(&sample->keys, key->is_first);
     buf_put_be64(&sample->keys, (uint64_t)key->expiry_ms);
-    buf_put_varint(&sample->keys, key->name.size);
-    buf_put_bytes(&sample->keys, key->name);
+    buf_put_sized(&sample->keys, key->name);
     return true;
 }
 

@@ -52,9 +52,9 @@ static bool entry_next(struct reader *in, struct entry *entry)
         return false;
     }
     entry->database = (unsigned)reader_varint(in);
-    entry->key = reader_bytes(in, (size_t)reader_varint(in));
+    entry->key = reader_sized(in);
     entry->count = reader_varint(in);
-    entry->values = reader_of(reader_bytes(in, (size_t)reader_varint(in)));
+    entry->values = reader_of(reader_sized(in));
     entry->encoded = reader_bytes(&start, reader_left(&start) - reader_left(in));
     return true;
 }
@@ -290,8 +290,7 @@ void sibling_writer_add(struct sibling_writer *writer, const struct rdb_record *
     put_if_live(&live, (struct rdb_sibling){record->expiry_ms, record->body}, now_ms, &count);
     if (count > 0) {
         buf_put_varint(&writer->siblings, record->database);
-        buf_put_varint(&writer->siblings, record->key.size);
-        buf_put_bytes(&writer->siblings, record->key);
+        buf_put_sized(&writer->siblings, record->key);
         buf_put_varint(&writer->siblings, count);
         buf_put_varint(&writer->siblings, live.size);
         buf_put_bytes(&writer->siblings, buf_bytes(&live));

@@ -40,17 +40,7 @@ void position_init(struct position *position, const char *cluster_id, const char
 
 bool position_load(const struct position *position, struct buf *token)
 {
-    FILE *file = fopen(position->path, "rbe");
-    char part[4096];
-
-    if (file == NULL) {
-        return false;
-    }
-    for (size_t size; (size = fread(part, 1, sizeof(part), file)) > 0;) {
-        buf_put(token, part, size);
-    }
-    (void)fclose(file);
-    return true;
+    return file_read_all(position->path, token);
 }
 
 bool position_save(const struct position *position, struct bytes token)

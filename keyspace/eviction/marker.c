@@ -10,11 +10,6 @@ enum {
     FILE_NAME_MAX = 1024, /* The value of RESTORE_MARKER_KEY is the name of a manifest. */
 };
 
-static bool begins_with(struct bytes name, struct bytes prefix)
-{
-    return bytes_equal((struct bytes){name.data, MIN(name.size, prefix.size)}, prefix);
-}
-
 bool marker_matches(struct bytes key, const struct version *shown)
 {
     struct key_parts parts;
@@ -22,11 +17,11 @@ bool marker_matches(struct bytes key, const struct version *shown)
     if (key_decode(key, &parts) != OK) {
         return false;
     }
-    if (begins_with(parts.user, BYTES_LITERAL(MARKER_RESTORING_PREFIX))) {
+    if (bytes_starts_with(parts.user, BYTES_LITERAL(MARKER_RESTORING_PREFIX))) {
         return parts.user.size == sizeof(MARKER_RESTORING_PREFIX) - 1 + HASH_DIGITS &&
                version_payload_size(shown) == 0;
     }
-    if (begins_with(parts.user, BYTES_LITERAL(MARKER_WORK_LIST_PREFIX))) {
+    if (bytes_starts_with(parts.user, BYTES_LITERAL(MARKER_WORK_LIST_PREFIX))) {
         return shown->type == VALUE_SET;
     }
     return parts.database == 0 && bytes_equal(parts.user, BYTES_LITERAL(RESTORE_MARKER_KEY)) &&

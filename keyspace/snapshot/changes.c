@@ -250,7 +250,7 @@ void snapshot_changes_init(struct snapshot_changes *changes, const struct snapsh
         (dotset_covers(&changes->vector, &cursor.vector) || MUTANT(increment_keeps_lost_write))) {
         dotset_copy(&changes->covered, &cursor.vector);
         while (reader_left(&cursor.keys) > 0) {
-            add_key(changes, snapshot_batch_field(&cursor.keys));
+            add_key(changes, reader_sized(&cursor.keys));
         }
         add_orphans(changes, &cursor.stored);
         add_locked(changes, commits);
@@ -302,7 +302,7 @@ void snapshot_changes_wait(struct snapshot_changes *changes)
     while (reader_left(&in) > 0) {
         struct dot dot = {.actor = reader_be64(&in)};
         dot.counter = reader_varint(&in);
-        const struct bytes key = snapshot_batch_field(&in);
+        const struct bytes key = reader_sized(&in);
         in.failed |= dot.counter == 0 || dot.counter > DOT_COUNTER_MAX;
         if (!in.failed && dotset_add(&changes->covered, dot)) {
             has_advanced = true;
@@ -335,7 +335,7 @@ void snapshot_changes_note(struct snapshot_changes *changes, struct bytes key,
     }
     changes->is_exact = changes->is_exact && changes->again.size + key.size <= AGAIN_BYTES_MAX;
     if (changes->is_exact) {
-        snapshot_put_field(&changes->again, key);
+        buf_put_sized(&changes->again, key);
     }
 }
 

@@ -251,7 +251,7 @@ static bool read_segment(struct load *load, unsigned source, uint64_t number)
         &(struct snapshot_request){.action = SNAPSHOT_GET, .key = txn_log_name(number, name)});
     bool is_ok = load->io.receive(load->io.context, source, &arena, &segment) && segment.size > 0;
     for (struct reader in = reader_of(segment); is_ok && reader_left(&in) > 0;) {
-        is_ok = read_slot(load, source, reader_of(reader_bytes(&in, reader_varint(&in))));
+        is_ok = read_slot(load, source, reader_of(reader_sized(&in)));
     }
     arena_release(&arena);
     return is_ok;

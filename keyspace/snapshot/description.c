@@ -97,8 +97,7 @@ static void encode_entry(const struct entry *entry, struct buf *out)
         }
     }
     if (count > 0) {
-        buf_put_varint(out, entry->header.size);
-        buf_put_bytes(out, entry->header);
+        buf_put_sized(out, entry->header);
     }
 }
 
@@ -125,7 +124,7 @@ static void encode_orphan(void *context, struct dot dot, struct bytes key)
 {
     buf_put_be64(context, dot.actor);
     buf_put_varint(context, dot.counter);
-    snapshot_put_field(context, key);
+    buf_put_sized(context, key);
 }
 
 void snapshot_description_encode(const struct txn_voter *voter,
@@ -216,8 +215,8 @@ static struct snapshot_entry decode_entry(struct reader *in, struct snapshot_des
         struct attempt_header *header = arena_alloc(&out->arena, sizeof(*header));
         entry.segments = arena_copy_bytes(&out->arena, reader_bytes(in, count * sizeof(uint64_t)));
         entry.header = header;
-        require(in, attempt_header_decode(reader_bytes(in, reader_varint(in)),
-                                          out->partitions_count, &out->arena, header));
+        require(in, attempt_header_decode(reader_sized(in), out->partitions_count, &out->arena,
+                                          header));
     }
     return entry;
 }
@@ -249,7 +248,7 @@ static void decode_orphans(struct reader *in, struct snapshot_description *out)
         struct snapshot_orphan *orphan = &out->orphans[out->orphans_count++];
         orphan->dot.actor = reader_be64(in);
         orphan->dot.counter = reader_varint(in);
-        orphan->key = arena_copy_bytes(&out->arena, snapshot_batch_field(in));
+        orphan->key = arena_copy_bytes(&out->arena, reader_sized(in));
         require(in, orphan->dot.counter >= 1 && orphan->dot.counter <= DOT_COUNTER_MAX);
     }
 }

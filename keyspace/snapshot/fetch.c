@@ -77,7 +77,7 @@ static struct reader receive(struct snapshot_fetch *fetch, unsigned index)
         return (struct reader){.failed = true};
     }
     struct reader in = reader_of(call->body);
-    struct bytes next = snapshot_batch_field(&in);
+    struct bytes next = reader_sized(&in);
     /* If a faulty source did not advance, the reader would ask for the same batch forever. */
     in.failed |= next.size > 0 && bytes_compare(next, fetch->options.from) <= 0;
     if (!in.failed && next.size > 0 && bytes_compare(next, fetch->end) < 0) {
@@ -90,8 +90,8 @@ static const struct snapshot_record *read_record(struct snapshot_fetch *fetch, s
 {
     struct snapshot_record *record = arena_alloc(fetch->options.arena, sizeof(*record));
 
-    record->key = snapshot_batch_field(in);
-    record->record = snapshot_batch_field(in);
+    record->key = reader_sized(in);
+    record->record = reader_sized(in);
     record->digest = snapshot_digest(record->key, record->record);
     in->failed |= record->record.size == 0 || !key_has_slot(record->key);
     return record;

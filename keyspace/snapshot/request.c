@@ -6,17 +6,6 @@
 
 enum { HAS_PAGES = 1, HAS_DIGESTS = 2 };
 
-void snapshot_put_field(struct buf *out, struct bytes field)
-{
-    buf_put_varint(out, field.size);
-    buf_put_bytes(out, field);
-}
-
-struct bytes snapshot_batch_field(struct reader *in)
-{
-    return reader_bytes(in, (size_t)reader_varint(in));
-}
-
 uint64_t snapshot_digest(struct bytes key, struct bytes record)
 {
     return hash_seeded(record, hash_xxh3(key));
@@ -30,7 +19,7 @@ void snapshot_selection_encode(const struct snapshot_selection *selection, struc
                               (selection->has_digests ? HAS_DIGESTS : 0)));
     buf_put_varint(out, selection->entries_max);
     buf_put_varint(out, selection->bytes_max);
-    snapshot_put_field(out, selection->wanted);
+    buf_put_sized(out, selection->wanted);
     buf_put_bytes(out, selection->prefixes);
 }
 
@@ -39,7 +28,7 @@ static size_t count_prefixes(const struct snapshot_selection *selection)
     size_t count = 0;
 
     for (struct reader in = reader_of(selection->prefixes); reader_left(&in) > 0; count++) {
-        (void)snapshot_batch_field(&in);
+        (void)reader_sized(&in);
     }
     return count;
 }
@@ -58,7 +47,7 @@ bool snapshot_selection_decode(struct bytes options, struct snapshot_selection *
                                                 .has_digests = (flags & HAS_DIGESTS) != 0,
                                                 .entries_max = (uint32_t)entries_max,
                                                 .bytes_max = (uint32_t)bytes_max,
-                                                .wanted = snapshot_batch_field(&in)};
+                                                .wanted = reader_sized(&in)};
         selection.prefixes = reader_bytes(&in, reader_left(&in));
         if (in.failed || flags > (HAS_PAGES | HAS_DIGESTS) || entries_max == 0 ||
             entries_max > SNAPSHOT_BATCH_TIMES_MAX * SNAPSHOT_BATCH_ENTRIES || bytes_max == 0 ||
@@ -107,8 +96,8 @@ static void add_entry(struct snapshot_batch *batch, const struct quorum_scanned 
     if (batch->selection.has_digests) {
         buf_put_be64(&batch->body, snapshot_digest(entry->key, entry->value));
     } else {
-        snapshot_put_field(&batch->body, entry->key);
-        snapshot_put_field(&batch->body, entry->value);
+        buf_put_sized(&batch->body, entry->key);
+        buf_put_sized(&batch->body, entry->value);
     }
 }
 
@@ -135,6 +124,6 @@ bool snapshot_batch_add(struct snapshot_batch *batch, const struct quorum_scanne
 
 void snapshot_batch_encode(const struct snapshot_batch *batch, struct buf *out)
 {
-    snapshot_put_field(out, buf_bytes(&batch->next));
+    buf_put_sized(out, buf_bytes(&batch->next));
     buf_put_bytes(out, buf_bytes(&batch->body));
 }

@@ -74,9 +74,5 @@ bool snapshot_batch_add(struct snapshot_batch *batch, const struct quorum_scanne
                         size_t count, bool more);
 /* Append the encoding of a batch, to which something must have been added. */
 void snapshot_batch_encode(const struct snapshot_batch *batch, struct buf *out);
-/* Read one field. The result points into the input. */
-struct bytes snapshot_batch_field(struct reader *in);
-/* Append one field. */
-void snapshot_put_field(struct buf *out, struct bytes field);
 /* Return the digest of a stored key and its record. */
 uint64_t snapshot_digest(struct bytes key, struct bytes record);

@@ -116,11 +116,6 @@ static int compare_u64(uint64_t a, uint64_t b)
 
 /* -- The records of flushes. */
 
-static struct bytes read_field(struct reader *in)
-{
-    return reader_bytes(in, (size_t)reader_varint(in));
-}
-
 /* Return `key` followed by `size` more bytes, from `arena`. */
 static struct bytes extend(struct arena *arena, struct bytes key, const char *bytes, size_t size)
 {
@@ -154,8 +149,8 @@ static void receive_records(struct flush_reader *reader, unsigned source, struct
         while (reader_left(&in) > 0 && !in.failed) {
             struct object object;
             struct flush_record record;
-            key = read_field(&in);
-            const struct bytes stored = read_field(&in);
+            key = reader_sized(&in);
+            const struct bytes stored = reader_sized(&in);
             const struct version *top =
                 !in.failed && object_decode(stored, key, arena, &object) == OK ? object_top(&object)
                                                                                : NULL;
@@ -679,8 +674,8 @@ static void cursor_advance(struct flush_reader *reader, struct cursor *cursor)
     }
     cursor->entry_key = (struct bytes){NULL, 0};
     if (reader_left(&cursor->in) > 0) {
-        cursor->entry_key = read_field(&cursor->in);
-        cursor->record = read_field(&cursor->in);
+        cursor->entry_key = reader_sized(&cursor->in);
+        cursor->record = reader_sized(&cursor->in);
         cursor->in.failed |= cursor->entry_key.size <= KEY_PREFIX_SIZE + KEPT_SUFFIX_SIZE;
     }
     cursor->copy->is_failed |= cursor->in.failed;
@@ -823,8 +818,8 @@ static void receive_page(struct flush_reader *reader, unsigned source, struct by
     struct reader in = reader_of(body);
     for ((void)reader_u8(&in); reader_left(&in) > 0 && !in.failed;) {
         struct object object;
-        (void)read_field(&in);
-        const struct bytes record = read_field(&in);
+        (void)reader_sized(&in);
+        const struct bytes record = reader_sized(&in);
         const struct version *top = !in.failed && object_decode(record, key, arena, &object) == OK
                                         ? object_top(&object)
                                         : NULL;

@@ -140,7 +140,6 @@ void kept_batch_encode(uint64_t number, const struct quorum_scanned *entries, si
         size_t skipped = number != 0 ? MIN(entries[i].key.size, (size_t)KEPT_PREFIX_SIZE) : 0;
         buf_put_varint(out, entries[i].key.size - skipped);
         buf_put(out, entries[i].key.data + skipped, entries[i].key.size - skipped);
-        buf_put_varint(out, entries[i].value.size);
-        buf_put_bytes(out, entries[i].value);
+        buf_put_sized(out, entries[i].value);
     }
 }

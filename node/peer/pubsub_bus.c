@@ -247,10 +247,8 @@ static void keep(struct pubsub_unwanted *unwanted, const struct control_publish 
 {
     buf_put_be64(&unwanted->kept, published_ns);
     buf_put_u8(&unwanted->kept, (uint8_t)publish->kind);
-    buf_put_varint(&unwanted->kept, publish->channel.size);
-    buf_put_bytes(&unwanted->kept, publish->channel);
-    buf_put_varint(&unwanted->kept, publish->message.size);
-    buf_put_bytes(&unwanted->kept, publish->message);
+    buf_put_sized(&unwanted->kept, publish->channel);
+    buf_put_sized(&unwanted->kept, publish->message);
     unwanted->kept_cost += cost_of(publish);
 }
 
@@ -260,8 +258,8 @@ static uint64_t read_kept(struct reader *in, struct control_publish *publish)
     uint64_t published_ns = reader_be64(in);
 
     *publish = (struct control_publish){.kind = reader_u8(in)};
-    publish->channel = reader_bytes(in, reader_varint(in));
-    publish->message = reader_bytes(in, reader_varint(in));
+    publish->channel = reader_sized(in);
+    publish->message = reader_sized(in);
     ASSERT(!in->failed);
     return published_ns;
 }

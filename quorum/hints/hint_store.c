@@ -58,8 +58,7 @@ void hint_encode(const struct hint *hint, struct buf *out)
     buf_put_u8(out, HINT_FORMAT);
     buf_put_be64(out, 0); /* The checksum is filled in below. */
     buf_put_be64(out, (uint64_t)hint->stored_ms);
-    buf_put_varint(out, hint->key.size);
-    buf_put_bytes(out, hint->key);
+    buf_put_sized(out, hint->key);
     version_encode(&hint->version, out);
     put_dots(out, hint->replaced, hint->replaced_count);
     put_dots(out, hint->joined, hint->joined_count);

@@ -185,12 +185,6 @@ static struct rank read_rank(struct reader *in)
     return rank;
 }
 
-static void put_sized(struct buf *out, struct bytes bytes)
-{
-    buf_put_varint(out, bytes.size);
-    buf_put_bytes(out, bytes);
-}
-
 static struct bytes read_sized(struct reader *in, size_t size_max)
 {
     return reader_bytes(in, read_up_to(in, size_max));
@@ -230,7 +224,7 @@ void attempt_item_encode(const struct attempt_item *item, struct buf *out)
     buf_put_varint(out, item->index);
     buf_put_varint(out, item->group);
     buf_put_varint(out, flags);
-    put_sized(out, item->key);
+    buf_put_sized(out, item->key);
     if (item->reads) {
         put_rank(out, item->read_rank);
         if ((flags & ITEM_HAS_STAMP) != 0) {
@@ -249,7 +243,7 @@ void attempt_item_encode(const struct attempt_item *item, struct buf *out)
     }
     if (item->writes) {
         put_rank(out, rank_of(&item->version));
-        put_sized(out, item->replaced);
+        buf_put_sized(out, item->replaced);
     }
     if ((flags & ITEM_HAS_BASE) != 0) {
         base_encode(item->version.base, out);
@@ -260,7 +254,7 @@ void attempt_item_encode(const struct attempt_item *item, struct buf *out)
     if ((flags & ITEM_HAS_VALUE) != 0) {
         buf_put_u8(out, item->version.type);
         buf_put_varint(out, (uint64_t)item->version.expiry_ms);
-        put_sized(out, item->version.payload);
+        buf_put_sized(out, item->version.payload);
     }
     if (key_is_job(item->key)) {
         buf_put_be64(out, item->job.sent);

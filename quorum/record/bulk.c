@@ -10,10 +10,8 @@ void bulk_entry_put(struct buf *out, const struct bulk_entry *entry)
     buf_put_u8(out, entry->database);
     buf_put_u8(out, entry->type);
     buf_put_varint(out, (uint64_t)entry->expiry_ms);
-    buf_put_varint(out, entry->name.size);
-    buf_put_bytes(out, entry->name);
-    buf_put_varint(out, entry->value.size);
-    buf_put_bytes(out, entry->value);
+    buf_put_sized(out, entry->name);
+    buf_put_sized(out, entry->value);
 }
 
 bool bulk_entry_get(struct reader *in, struct bulk_entry *entry)
@@ -25,8 +23,8 @@ bool bulk_entry_get(struct reader *in, struct bulk_entry *entry)
     entry->type = reader_u8(in);
     uint64_t expiry_ms = reader_varint(in);
     entry->expiry_ms = (int64_t)MIN(expiry_ms, (uint64_t)INT64_MAX);
-    entry->name = reader_bytes(in, reader_varint(in));
-    entry->value = reader_bytes(in, reader_varint(in));
+    entry->name = reader_sized(in);
+    entry->value = reader_sized(in);
     in->failed = in->failed || entry->database >= QUORUM_DATABASES || expiry_ms > INT64_MAX ||
                  entry->name.size > KEY_USER_MAX;
     return !in->failed;

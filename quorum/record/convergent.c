@@ -98,9 +98,9 @@ static bool next_entry(struct header *header, struct stored_entry *out)
     if (reader_left(in) == 0) {
         return false;
     }
-    out->name = reader_bytes(in, reader_varint(in));
+    out->name = reader_sized(in);
     uint64_t source = reader_varint(in), offset = reader_varint(in);
-    out->value = reader_bytes(in, reader_varint(in));
+    out->value = reader_sized(in);
     if (in->failed || source / 2 >= header->writers_count) {
         in->failed = true;
         return false;
@@ -111,12 +111,6 @@ static bool next_entry(struct header *header, struct stored_entry *out)
     out->timestamp = writer.first + offset;
     in->failed = offset > writer.last - writer.first;
     return !in->failed;
-}
-
-static void put_sized(struct buf *out, struct bytes bytes)
-{
-    buf_put_varint(out, bytes.size);
-    buf_put_bytes(out, bytes);
 }
 
 /* Move the contents of `payload` into the arena, as the payload of `version`. */
@@ -666,8 +660,8 @@ const struct version *convergent_show(struct convergent *joined)
     buf_put_u8(&out, ELEMENTS_MARK);
     for (const struct element *element = joined->first; element != NULL; element = element->next) {
         if (element->entries != NULL) {
-            put_sized(&out, element->name);
-            put_sized(&out, value_of(joined, element));
+            buf_put_sized(&out, element->name);
+            buf_put_sized(&out, value_of(joined, element));
         }
     }
     struct version shown = {.dot = joined->newest.dot,
@@ -786,10 +780,10 @@ static void encode(struct convergent *joined, struct buf *out)
     put_header(&header, out);
     for (const struct element *element = joined->first; element != NULL; element = element->next) {
         for (const struct entry *entry = element->entries; entry != NULL; entry = entry->next) {
-            put_sized(out, element->name);
+            buf_put_sized(out, element->name);
             buf_put_varint(out, 2 * (uint64_t)entry->writer->number + entry->is_sum);
             buf_put_varint(out, entry->timestamp - entry->writer->first);
-            put_sized(out, entry->value);
+            buf_put_sized(out, entry->value);
         }
     }
 }

@@ -18,8 +18,7 @@ void log_cursor_encode(const struct log_cursor *cursor, struct buf *out)
     buf_put_be16(out, cursor->databases);
     buf_put_be16(out, cursor->member);
     buf_put_varint(out, cursor->block);
-    buf_put_varint(out, cursor->position.size);
-    buf_put_bytes(out, cursor->position);
+    buf_put_sized(out, cursor->position);
     dotset_encode(&cursor->dots, out);
 }
 
@@ -36,7 +35,7 @@ bool log_cursor_decode(struct bytes encoded, struct log_cursor *out)
     cursor.databases = reader_be16(&in);
     cursor.member = reader_be16(&in);
     cursor.block = reader_varint(&in);
-    cursor.position = reader_bytes(&in, (size_t)reader_varint(&in));
+    cursor.position = reader_sized(&in);
     if (dotset_decode(&cursor.dots, &in, DOTSET_INTERVALS_MAX) != OK || !reader_done(&in) ||
         format != FORMAT || cursor.renewed_ms < 0 || cursor.phase > CURSOR_LISTING ||
         cursor.reason > RESET_BEHIND || cursor.position.size > POSITION_SIZE_MAX) {

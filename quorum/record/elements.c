@@ -25,8 +25,8 @@ bool elements_next(struct reader *in, struct elements_item *out)
     if (in->failed || reader_left(in) == 0) {
         return false;
     }
-    out->name = reader_bytes(in, reader_varint(in));
-    out->value = reader_bytes(in, reader_varint(in));
+    out->name = reader_sized(in);
+    out->value = reader_sized(in);
     return !in->failed;
 }
 

@@ -189,8 +189,7 @@ void message_encode(const struct message *message, struct buf *out)
 
     ASSERT(row != NULL);
     if (row->has_key) {
-        buf_put_varint(out, message->key.size);
-        buf_put_bytes(out, message->key);
+        buf_put_sized(out, message->key);
     }
     schema_write(row->schema(), (const char *)message + row->offset, out);
 }
@@ -202,7 +201,7 @@ bool message_decode(struct bytes encoded, struct arena *arena, struct message *m
 
     ASSERT(row != NULL);
     if (row->has_key) {
-        message->key = reader_bytes(&in, reader_varint(&in));
+        message->key = reader_sized(&in);
         if (!is_key(message->key)) {
             return false;
         }

@@ -35,8 +35,7 @@ struct bytes page_key(struct arena *arena, const struct collection_id *id, uint6
     buf_put_be16(&key, be16_at(id->bytes));
     buf_put_u8(&key, KEY_DATABASE_PAGES);
     buf_put_be32(&key, (uint32_t)hash_xxh3(name));
-    buf_put_varint(&key, name.size);
-    buf_put_bytes(&key, name);
+    buf_put_sized(&key, name);
     buf_put_u8(&key, KEY_TAG_PAGE);
     buf_put_be64(&key, number);
     ASSERT(key.size == KEY_PAGE_SIZE);
@@ -147,8 +146,8 @@ uint64_t page_head_paged_size(uint8_t type, struct bytes value)
     if (type == VALUE_STRING || !page_head_read(&in, &id)) {
         return 0;
     }
-    (void)reader_bytes(&in, (size_t)reader_varint(&in)); /* The header. */
-    skip_varints(&in, 2);                                /* The version, and the next page. */
+    (void)reader_sized(&in); /* The header. */
+    skip_varints(&in, 2);    /* The version, and the next page. */
     bool is_inner = reader_u8(&in) > 0;
     for (uint64_t left = reader_varint(&in); left > 0 && is_inner && !in.failed; left--) {
         uint64_t key_size = reader_varint(&in);

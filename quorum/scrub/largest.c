@@ -138,8 +138,7 @@ bool largest_encode(struct largest *largest, struct buf *out)
         for (unsigned i = 0, count = largest_list(largest, (uint8_t)database, keys); i < count;
              i++) {
             buf_put_varint(out, keys[i].size);
-            buf_put_varint(out, keys[i].key.size);
-            buf_put_bytes(out, keys[i].key);
+            buf_put_sized(out, keys[i].key);
         }
     }
     largest->is_unsaved = false;
@@ -152,7 +151,7 @@ void largest_recover(struct largest *largest, struct bytes record)
 
     for (struct reader in = reader_of(record); reader_left(&in) > 0;) {
         struct large_key key = {.size = reader_varint(&in)};
-        key.key = reader_bytes(&in, reader_varint(&in));
+        key.key = reader_sized(&in);
         if (in.failed || key_decode(key.key, &parts) != OK || parts.database >= QUORUM_DATABASES) {
             return;
         }

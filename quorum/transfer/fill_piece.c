@@ -94,8 +94,8 @@ static struct quorum_scanned read_record(struct reader *in)
 {
     struct quorum_scanned record;
 
-    record.key = reader_bytes(in, (size_t)reader_varint(in));
-    record.value = reader_bytes(in, (size_t)reader_varint(in));
+    record.key = reader_sized(in);
+    record.value = reader_sized(in);
     return record;
 }
 

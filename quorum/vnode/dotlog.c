@@ -136,15 +136,14 @@ void dotlog_put_item(struct buf *out, struct dot dot, struct bytes key)
 {
     buf_put_be64(out, dot.actor);
     buf_put_varint(out, dot.counter);
-    buf_put_varint(out, key.size);
-    buf_put_bytes(out, key);
+    buf_put_sized(out, key);
 }
 
 struct bytes dotlog_read_item(struct reader *in, struct dot *dot)
 {
     dot->actor = reader_be64(in);
     dot->counter = reader_varint(in);
-    struct bytes key = reader_bytes(in, (size_t)reader_varint(in));
+    struct bytes key = reader_sized(in);
     in->failed = in->failed || dot->counter == 0 || dot->counter > DOT_COUNTER_MAX;
     return key;
 }

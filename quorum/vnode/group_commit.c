@@ -283,8 +283,7 @@ void group_commit_log(struct group_commit *commit, uint16_t partition, struct do
     buf_put_be16(segment, partition);
     buf_put_be64(segment, dot.actor);
     buf_put_varint(segment, dot.counter);
-    buf_put_varint(segment, key.size);
-    buf_put_bytes(segment, key);
+    buf_put_sized(segment, key);
     group_commit_open(commit);
 }
 

@@ -167,8 +167,7 @@ void journal_add_key(struct journal *journal, enum journal_kind kind, struct byt
     if (kind == JOURNAL_SETTLED) {
         buf_put_be64(&journal->entries, hash_xxh3(key));
     } else {
-        buf_put_varint(&journal->entries, key.size);
-        buf_put_bytes(&journal->entries, key);
+        buf_put_sized(&journal->entries, key);
         journal->may_name_keys = true;
     }
     group_commit_open(journal->commit);
@@ -194,7 +193,7 @@ bool journal_decode(struct reader *in, struct journal_entry *out)
         return !in->failed;
     }
     if (first >= JOURNAL_TRANSACTION && first <= JOURNAL_ORPHAN) {
-        out->key = reader_bytes(in, (size_t)reader_varint(in));
+        out->key = reader_sized(in);
         out->key_hash = hash_xxh3(out->key);
         return !in->failed && key_has_slot(out->key);
     }

@@ -19,7 +19,7 @@ static struct reader open_catalog(struct bytes catalog, struct bytes *settings)
 {
     struct reader in = reader_of(catalog.size == 0 ? catalog : acl_skip(catalog, VERSION_SIZE));
 
-    *settings = catalog.size == 0 ? catalog : reader_bytes(&in, reader_varint(&in));
+    *settings = catalog.size == 0 ? catalog : reader_sized(&in);
     return in;
 }
 
@@ -49,8 +49,7 @@ bool acl_catalog_has_entries(struct bytes catalog)
 static void put_head(struct buf *out, struct bytes settings)
 {
     buf_put_be64(out, 0);
-    buf_put_varint(out, settings.size);
-    buf_put_bytes(out, settings);
+    buf_put_sized(out, settings);
 }
 
 /* Give the complete catalog in `out` the version that follows that of `base`. */
@@ -65,17 +64,15 @@ static bool next_entry(struct reader *in, struct entry *entry)
     if (reader_left(in) == 0) {
         return false;
     }
-    entry->name = reader_bytes(in, reader_varint(in));
-    entry->definition = reader_bytes(in, reader_varint(in));
+    entry->name = reader_sized(in);
+    entry->definition = reader_sized(in);
     return !in->failed;
 }
 
 static void put_entry(struct buf *out, struct entry entry)
 {
-    buf_put_varint(out, entry.name.size);
-    buf_put_bytes(out, entry.name);
-    buf_put_varint(out, entry.definition.size);
-    buf_put_bytes(out, entry.definition);
+    buf_put_sized(out, entry.name);
+    buf_put_sized(out, entry.definition);
 }
 
 static bool find(struct bytes catalog, struct bytes name, struct entry *entry)
@@ -142,9 +139,7 @@ bool acl_catalog_has(const struct acl *acl, struct bytes name)
 
 static bool is_open(struct bytes definition)
 {
-    const struct bytes prefix = BYTES_LITERAL("on nopass");
-
-    return definition.size >= prefix.size && memcmp(definition.data, prefix.data, prefix.size) == 0;
+    return bytes_starts_with(definition, BYTES_LITERAL("on nopass"));
 }
 
 /* Return the definition that a user has under `catalog`. It is empty if there is no such user. */

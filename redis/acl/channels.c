@@ -7,11 +7,6 @@
 
 #include <string.h>
 
-static bool begins_with(struct bytes text, const char *prefix)
-{
-    return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
-}
-
 /* The names are listed, because channels such as "+15550100" belong to applications. */
 static bool is_sentinel_event(struct bytes channel)
 {
@@ -24,12 +19,12 @@ static bool is_sentinel_event(struct bytes channel)
     static const char *const FAMILIES[] = {"failover-", "replica-reconf-", "script-", "sentinel-",
                                            "slave-reconf-"};
 
-    if (!begins_with(channel, "+") && !begins_with(channel, "-")) {
+    if (!bytes_starts_with(channel, bytes_of("+")) && !bytes_starts_with(channel, bytes_of("-"))) {
         return false;
     }
     struct bytes event = acl_skip(channel, 1);
     for (size_t i = 0; i < ARRAY_COUNT(FAMILIES); i++) {
-        if (begins_with(event, FAMILIES[i])) {
+        if (bytes_starts_with(event, bytes_of(FAMILIES[i]))) {
             return true;
         }
     }
@@ -39,18 +34,19 @@ static bool is_sentinel_event(struct bytes channel)
 bool channels_is_reserved(const struct options *options, struct bytes channel)
 {
     return bytes_equal(channel, BYTES_LITERAL("__redis__:invalidate")) ||
-           begins_with(channel, "__sentinel__:") ||
+           bytes_starts_with(channel, bytes_of("__sentinel__:")) ||
            (options->sentinel_master_names[0] != '\0' && is_sentinel_event(channel));
 }
 
 bool channels_find_key(struct bytes channel, struct bytes message, struct bytes *key)
 {
-    if (begins_with(channel, "__keyevent@")) {
+    if (bytes_starts_with(channel, bytes_of("__keyevent@"))) {
         *key = message;
         return true;
     }
-    const uint8_t *colon =
-        begins_with(channel, "__keyspace@") ? memchr(channel.data, ':', channel.size) : NULL;
+    const uint8_t *colon = bytes_starts_with(channel, bytes_of("__keyspace@"))
+                               ? memchr(channel.data, ':', channel.size)
+                               : NULL;
     if (colon != NULL) {
         *key = acl_skip(channel, (size_t)(colon + 1 - channel.data));
     }

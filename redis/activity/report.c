@@ -36,8 +36,7 @@ static void put_integers(const uint64_t *values, unsigned count, struct buf *out
 
 static void put_string(struct bytes text, struct buf *out)
 {
-    buf_put_varint(out, text.size);
-    buf_put_bytes(out, text);
+    buf_put_sized(out, text);
 }
 
 static void put_figures(struct clients *clients, struct buf *out)

@@ -73,7 +73,7 @@ bool client_search_respond(struct clients *clients, struct bytes request, struct
 
     visit.action = reader_u8(&in);
     while (!in.failed && reader_left(&in) > 0 && source.words_count < COMMAND_EXPENSIVE_ARGS_MAX) {
-        words[source.words_count++] = reader_bytes(&in, reader_varint(&in));
+        words[source.words_count++] = reader_sized(&in);
     }
     source.is_list = visit.action == ACTION_LIST;
     if (!reader_done(&in) || visit.action >= ACTIONS_COUNT ||
@@ -194,8 +194,7 @@ static enum run start(struct invocation *in, enum action action, const struct by
     buf_init(&search->pages.request, CLIENTS_BUF_SIZE_MAX);
     buf_put_u8(&search->pages.request, (uint8_t)action);
     for (uint32_t i = 0; i < words_count; i++) {
-        buf_put_varint(&search->pages.request, words[i].size);
-        buf_put_bytes(&search->pages.request, words[i]);
+        buf_put_sized(&search->pages.request, words[i]);
     }
     const struct client_condition *skipme = &visit.filter.wanted[CLIENT_SKIPME];
     visit.skips_caller =

@@ -346,8 +346,7 @@ static bool admit_command(struct clients *clients, enum kind kind, const struct 
 static void log_outcome(struct clients *clients, const struct entry *entry, struct bytes outcome)
 {
     bool is_ok = bytes_equal(outcome, BYTES_LITERAL("OK"));
-    bool may_have_effect = is_ok || memmem(outcome.data, outcome.size, "UNCERTAIN",
-                                           strlen("UNCERTAIN")) == outcome.data;
+    bool may_have_effect = is_ok || bytes_starts_with(outcome, BYTES_LITERAL("UNCERTAIN"));
 
     if (entry->has_start_line || (may_have_effect && is_never_omitted(entry->command)) ||
         (is_ok ? admit_command(clients, SUCCEEDED, entry)

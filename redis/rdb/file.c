@@ -306,15 +306,14 @@ bool rdb_sibling_next(struct reader *in, struct rdb_sibling *sibling)
     }
     uint64_t expiry_ms = reader_varint(in);
     sibling->expiry_ms = (int64_t)MIN(expiry_ms, (uint64_t)INT64_MAX);
-    sibling->value = reader_bytes(in, (size_t)reader_varint(in));
+    sibling->value = reader_sized(in);
     return !in->failed;
 }
 
 void rdb_sibling_put(struct buf *list, struct rdb_sibling sibling)
 {
     buf_put_varint(list, (uint64_t)sibling.expiry_ms);
-    buf_put_varint(list, sibling.value.size);
-    buf_put_bytes(list, sibling.value);
+    buf_put_sized(list, sibling.value);
 }
 
 int64_t rdb_record_last_expiry_ms(const struct rdb_record *record)

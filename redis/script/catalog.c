@@ -29,7 +29,7 @@ static struct library *append(struct arena *arena, struct catalog *catalog)
 /* Read a library up to its first function. */
 static bool read_head(struct reader *in, struct library *library)
 {
-    *library = (struct library){.name = effects_read_string(in)};
+    *library = (struct library){.name = reader_sized(in)};
     struct bytes sha = reader_bytes(in, SCRIPT_SHA_SIZE);
     uint64_t count = reader_varint(in);
 
@@ -43,10 +43,10 @@ static bool read_head(struct reader *in, struct library *library)
 
 static struct library_function read_function(struct reader *in)
 {
-    struct library_function function = {.name = effects_read_string(in)};
+    struct library_function function = {.name = reader_sized(in)};
 
     function.flags = reader_u8(in);
-    function.description = reader_u8(in) != 0 ? effects_read_string(in) : (struct bytes){0};
+    function.description = reader_u8(in) != 0 ? reader_sized(in) : (struct bytes){0};
     return function;
 }
 
@@ -202,16 +202,16 @@ struct catalog catalog_lookup(lua_State *lua, struct bytes name)
 
 static void write_library(struct buf *out, const struct library *library)
 {
-    effects_put_string(out, library->name);
+    buf_put_sized(out, library->name);
     buf_put(out, library->sha, SCRIPT_SHA_SIZE);
     buf_put_varint(out, library->functions_count);
     for (uint32_t i = 0; i < library->functions_count; i++) {
         const struct library_function *function = &library->functions[i];
-        effects_put_string(out, function->name);
+        buf_put_sized(out, function->name);
         buf_put_u8(out, function->flags);
         buf_put_u8(out, function->description.data != NULL);
         if (function->description.data != NULL) {
-            effects_put_string(out, function->description);
+            buf_put_sized(out, function->description);
         }
     }
 }

@@ -168,7 +168,7 @@ static bool parse_shebang(struct bytes line, struct reply *reply, unsigned *flag
         return false;
     }
     while ((word = sandbox_next_word(&line, " \t\r")).size > 0) {
-        if (word.size < 6 || memcmp(word.data, "flags=", 6) != 0) {
+        if (!bytes_starts_with(word, BYTES_LITERAL("flags="))) {
             reply_error_with_argument(reply, "ERR Unknown lua shebang option: ", word, "");
             return false;
         }
@@ -191,7 +191,7 @@ static bool compile(lua_State *lua, struct script *script)
     struct reply *reply = &script_run_of(lua)->reply;
     struct bytes body = script->source;
 
-    script->has_shebang = body.size >= 2 && memcmp(body.data, "#!", 2) == 0;
+    script->has_shebang = bytes_starts_with(body, BYTES_LITERAL("#!"));
     if (script->has_shebang) {
         const uint8_t *end = memchr(body.data, '\n', MIN(body.size, SANDBOX_SHEBANG_MAX));
         if (end == NULL) {

@@ -78,7 +78,7 @@ bool library_parse(lua_State *lua, struct bytes code, struct library *library)
 {
     struct reply *reply = &script_run_of(lua)->reply;
 
-    if (code.size < 2 || memcmp(code.data, "#!", 2) != 0) {
+    if (!bytes_starts_with(code, BYTES_LITERAL("#!"))) {
         reply_error(reply, "ERR Missing library metadata");
         return false;
     }

@@ -30,7 +30,7 @@ void survey_put(struct survey_response *response, uint64_t rank, struct bytes by
 {
     if (response->out->size + ITEM_OVERHEAD + bytes.size <= response->size_max) {
         buf_put_varint(response->out, rank);
-        effects_put_string(response->out, bytes);
+        buf_put_sized(response->out, bytes);
     }
 }
 
@@ -42,7 +42,7 @@ static size_t read_items(struct bytes response, uint16_t member, struct survey_i
 
     while (count < ITEMS_MAX && reader_left(&in) > 0) {
         uint64_t rank = reader_varint(&in);
-        items[count] = (struct survey_item){rank, member, effects_read_string(&in)};
+        items[count] = (struct survey_item){rank, member, reader_sized(&in)};
         count += !in.failed;
     }
     return count;

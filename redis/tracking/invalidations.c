@@ -53,7 +53,7 @@ static void reply_names(struct reply *reply, struct bytes names)
     size_t count = 0;
 
     for (; reader_left(&in) > 0 && !in.failed; count++) {
-        (void)effects_read_string(&in);
+        (void)reader_sized(&in);
     }
     if (count == 0 || in.failed) {
         reply_null(reply);
@@ -61,7 +61,7 @@ static void reply_names(struct reply *reply, struct bytes names)
     }
     reply_array(reply, count);
     for (in = reader_of(names); count > 0; count--) {
-        reply_bulk(reply, effects_read_string(&in));
+        reply_bulk(reply, reader_sized(&in));
     }
 }
 
@@ -105,7 +105,7 @@ static void push_names(struct session *target, struct bytes names, struct refbuf
 void invalidations_push(struct session *target, struct bytes names)
 {
     for (struct reader in = reader_of(names); reader_left(&in) > 0 && !in.failed;) {
-        struct bytes name = effects_read_string(&in);
+        struct bytes name = reader_sized(&in);
         if (!acl_may_see(target->user, (struct acl_sight){.key = &name})) {
             names.size = 0;
             break;
@@ -177,7 +177,7 @@ void invalidations_put_name(struct buf *names, struct bytes key)
     struct key_parts parts;
 
     if (key.size > 0 && key_decode(key, &parts) == OK) {
-        effects_put_string(names, parts.user);
+        buf_put_sized(names, parts.user);
     }
 }
 

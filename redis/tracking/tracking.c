@@ -197,11 +197,6 @@ static struct cached_key *entry_for(struct call *call, const struct tracked_read
     return entry;
 }
 
-static bool begins_with(struct bytes name, struct bytes prefix)
-{
-    return prefix.size <= name.size && bytes_equal((struct bytes){name.data, prefix.size}, prefix);
-}
-
 static bool has_prefix_of(const struct tracking_client *client, struct bytes key)
 {
     struct key_parts parts;
@@ -210,8 +205,8 @@ static bool has_prefix_of(const struct tracking_client *client, struct bytes key
         return false;
     }
     LIST_FOR (item, &client->prefixes) {
-        if (begins_with(parts.user,
-                        CONTAINER_OF(item, struct tracking_prefix, client_link)->name)) {
+        if (bytes_starts_with(parts.user,
+                              CONTAINER_OF(item, struct tracking_prefix, client_link)->name)) {
             return true;
         }
     }
@@ -486,7 +481,7 @@ static void announce_each(const struct tracking_prefix *prefix)
         struct change *change = CONTAINER_OF(item, struct change, link);
         struct key_parts parts;
         if (key_decode(change->invalidation.key, &parts) == OK &&
-            begins_with(parts.user, prefix->name) &&
+            bytes_starts_with(parts.user, prefix->name) &&
             acl_may_see(client->session->user, sight_of(&parts, client->session->database)) &&
             (change->writer != client->id || !client->options.noloop)) {
             change->invalidation.prefix = prefix;

@@ -253,7 +253,7 @@ struct collection *collection_open_found(struct data_call *call, const struct da
     collection->key.value.omitted_size = 0;
     struct reader in = reader_of(collection->key.value.bytes);
     collection->has_id = page_head_read(&in, &collection->id);
-    collection->header = reader_bytes(&in, reader_varint(&in));
+    collection->header = reader_sized(&in);
     const struct bytes root = reader_bytes(&in, reader_left(&in));
     collection->tree = tree_open(&root, data_arena(call), &STORE, collection);
     collection->ttls = page_head_ttls(key->value.type, head);
@@ -320,8 +320,7 @@ static void write_records(struct collection *collection)
     }
     page_head_begin(&start, has_pages ? &collection->id : NULL);
     page_head_put_ttls(&start, &collection->ttls);
-    buf_put_varint(&start, collection->header.size);
-    buf_put_bytes(&start, collection->header);
+    buf_put_sized(&start, collection->header);
     key->value.bytes = tree_save(collection->tree, buf_bytes(&start));
     if (!has_pages && collection->has_id) {
         remove_page(collection, PAGE_DESCRIPTOR, 0);

@@ -3,17 +3,6 @@
 #include "quorum/record/key.h"
 #include "redis/acl/acl.h"
 
-void effects_put_string(struct buf *out, struct bytes text)
-{
-    buf_put_varint(out, text.size);
-    buf_put_bytes(out, text);
-}
-
-struct bytes effects_read_string(struct reader *in)
-{
-    return reader_bytes(in, (size_t)reader_varint(in));
-}
-
 void effects_add(struct buf *effects, const struct side_effect *effect)
 {
     if (effects == NULL) {
@@ -22,8 +11,8 @@ void effects_add(struct buf *effects, const struct side_effect *effect)
     buf_put_u8(effects, (uint8_t)effect->kind);
     buf_put_u8(effects, effect->tag);
     buf_put_varint(effects, effect->number);
-    effects_put_string(effects, effect->first);
-    effects_put_string(effects, effect->second);
+    buf_put_sized(effects, effect->first);
+    buf_put_sized(effects, effect->second);
 }
 
 static bool is_packed_arguments(struct bytes packed)
@@ -82,8 +71,8 @@ bool effects_next(struct reader *in, struct side_effect *effect)
     effect->kind = kind < EFFECT_KINDS_COUNT ? (enum side_effect_kind)kind : EFFECT_KINDS_COUNT;
     effect->tag = reader_u8(in);
     effect->number = reader_varint(in);
-    effect->first = effects_read_string(in);
-    effect->second = effects_read_string(in);
+    effect->first = reader_sized(in);
+    effect->second = reader_sized(in);
     in->failed = in->failed || !is_valid(effect);
     return !in->failed;
 }

@@ -52,7 +52,3 @@ void effects_add(struct buf *effects, const struct side_effect *effect);
 /* Read the next effect, whose strings point into the input. Return false at the end of the input,
  * or with in->failed set if the effect is malformed or a field is out of range. */
 bool effects_next(struct reader *in, struct side_effect *effect);
-/* Append a varint size and the bytes. */
-void effects_put_string(struct buf *out, struct bytes text);
-/* Read what effects_put_string wrote. `in->failed` is set if the input is too short. */
-struct bytes effects_read_string(struct reader *in);

@@ -34,8 +34,8 @@ void program_begin(struct buf *program, const struct program_header *header)
                                   (header->is_tracked ? FLAG_TRACKED : 0) |
                                   (int)header->attempt << ATTEMPT_SHIFT));
     buf_put_be32(program, header->notify_events);
-    effects_put_string(program, header->user);
-    effects_put_string(program, header->watches);
+    buf_put_sized(program, header->user);
+    buf_put_sized(program, header->watches);
 }
 
 void program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc)
@@ -43,7 +43,7 @@ void program_add(struct buf *program, uint8_t database, const struct bytes *argv
     buf_put_u8(program, database);
     buf_put_varint(program, argc);
     for (uint32_t i = 0; i < argc; i++) {
-        effects_put_string(program, argv[i]);
+        buf_put_sized(program, argv[i]);
     }
 }
 
@@ -71,7 +71,7 @@ void program_set_fingerprint(struct buf *program, uint64_t fingerprint)
 void program_add_watch(struct buf *watches, const struct program_watch *watch)
 {
     buf_put_u8(watches, watch->database);
-    effects_put_string(watches, watch->key);
+    buf_put_sized(watches, watch->key);
     txn_stamp_encode(&watch->stamp, watches);
 }
 
@@ -81,7 +81,7 @@ bool program_next_watch(struct reader *in, struct program_watch *watch)
         return false;
     }
     watch->database = reader_u8(in);
-    watch->key = effects_read_string(in);
+    watch->key = reader_sized(in);
     watch->stamp = txn_stamp_decode(in);
     in->failed =
         in->failed || watch->database >= QUORUM_DATABASES || watch->key.size > KEY_USER_MAX;
@@ -144,8 +144,8 @@ static void begin_execution(struct execution *execution, struct bytes program, s
     execution->reports_writes = (flags & FLAG_REPORTS_WRITES) != 0;
     context->notify_events = reader_be32(&in);
     context->restricted = (flags & FLAG_RESTRICTED) != 0;
-    context->user = effects_read_string(&in);
-    execution->watches = effects_read_string(&in);
+    context->user = reader_sized(&in);
+    execution->watches = reader_sized(&in);
     in.failed = in.failed || (execution->reply.resp != 2 && execution->reply.resp != 3) ||
                 context->attempt > ATTEMPT_RETRY;
     execution->commands = in;
@@ -298,7 +298,7 @@ static void end_command(struct execution *execution)
         effects_add(context->effects,
                     &(struct side_effect){.kind = EFFECT_TIME, .number = used_ns / NS_PER_US});
     }
-    effects_put_string(output, buf_bytes(&execution->effects));
+    buf_put_sized(output, buf_bytes(&execution->effects));
     buf_clear(&execution->effects);
     context->hits = context->misses = 0;
 }
@@ -539,7 +539,7 @@ bool program_next_result(struct reader *in, struct program_result *result)
         return false;
     }
     result->reply = reader_bytes(in, reader_be32(in));
-    result->effects = effects_read_string(in);
+    result->effects = reader_sized(in);
     return !in->failed;
 }
 
@@ -547,7 +547,7 @@ void program_add_result(struct buf *body, const struct program_result *result)
 {
     buf_put_be32(body, (uint32_t)result->reply.size);
     buf_put_bytes(body, result->reply);
-    effects_put_string(body, result->effects);
+    buf_put_sized(body, result->effects);
 }
 
 bool program_output_parse(struct bytes bytes, struct program_output *output)

@@ -607,7 +607,7 @@ bool txn_voter_take_over(struct txn_voter *voter, struct bytes handed)
     bool is_valid = true;
 
     while (is_valid && reader_left(&in) > 0) {
-        struct reader one = reader_of(reader_bytes(&in, reader_varint(&in)));
+        struct reader one = reader_of(reader_sized(&in));
         uint8_t kind = reader_u8(&one);
         is_valid = !in.failed && !one.failed &&
                    (kind == TXN_LOG_RECEIPT
@@ -627,7 +627,7 @@ enum err txn_voter_recover_segment(struct txn_voter *voter, uint64_t number, str
 
     while (is_valid && reader_left(&in) > 0) {
         size_t left = reader_left(&in);
-        struct reader slot = reader_of(reader_bytes(&in, reader_varint(&in)));
+        struct reader slot = reader_of(reader_sized(&in));
         uint8_t kind = reader_u8(&slot);
         size_t size = left - reader_left(&in);
         is_valid =

@@ -362,8 +362,7 @@ static void note_likely_key(const struct txn_executor *executor, struct txn_job 
 
     if ((is_stale || (index >= executor->declared && entry->read)) &&
         job->likely_keys.size < LIKELY_SIZE_MAX) {
-        buf_put_varint(&job->likely_keys, entry->key.size);
-        buf_put_bytes(&job->likely_keys, entry->key);
+        buf_put_sized(&job->likely_keys, entry->key);
         buf_put_varint(&job->likely_keys, entry->base->value.size);
         buf_put_u8(&job->likely_keys, is_stale);
     }
@@ -1072,7 +1071,7 @@ static void prefetch_likely_keys(struct txn_executor *executor)
     LIST_FOR (item, executor->jobs) {
         struct buf *likely = &CONTAINER_OF(item, struct txn_job, link)->likely_keys;
         for (struct reader in = reader_of(buf_bytes(likely)); reader_left(&in) > 0;) {
-            struct bytes key = reader_bytes(&in, reader_varint(&in));
+            struct bytes key = reader_sized(&in);
             uint64_t more = key.size + reader_varint(&in);
             if (reader_u8(&in) != 0) {
                 txn_view_prefetch_latest(executor->view, key);

@@ -568,8 +568,7 @@ struct bytes txn_job_receipt(const struct txn_job *job, struct arena *arena)
         buf_put_u8(&out, result.replayed);
         buf_put_u8(&out, result.is_alone);
         buf_put_be16(&out, result.partition);
-        buf_put_varint(&out, result.output.size);
-        buf_put_bytes(&out, result.output);
+        buf_put_sized(&out, result.output);
         buf_put_varint(&out, result.publication.id);
         buf_put_varint(&out, job->programs[i].previous);
     }
@@ -588,7 +587,7 @@ void txn_job_take_receipt(struct txn_job *job, struct bytes receipt)
         result.replayed = reader_u8(&in) != 0;
         result.is_alone = reader_u8(&in) != 0;
         result.partition = reader_be16(&in);
-        result.output = reader_bytes(&in, reader_varint(&in));
+        result.output = reader_sized(&in);
         result.publication.id = reader_varint(&in);
         uint64_t previous = reader_varint(&in);
         /* The publication of a reply from a receipt is held (rule 5 of

@@ -308,9 +308,9 @@ static void encode_entry(const struct slowlog_entry *entry, struct buf *out)
     for (unsigned i = 0; i < waits_count; i++) {
         buf_put_varint(out, entry->duration.waits.us[i]);
     }
-    effects_put_string(out, buf_bytes(&entry->user));
-    effects_put_string(out, bytes_of(entry->address));
-    effects_put_string(out, bytes_of(entry->name));
+    buf_put_sized(out, buf_bytes(&entry->user));
+    buf_put_sized(out, bytes_of(entry->address));
+    buf_put_sized(out, bytes_of(entry->name));
     buf_put_bytes(out, buf_bytes(&entry->args));
 }
 
@@ -318,7 +318,7 @@ bool slowlog_respond(struct clients *clients, struct bytes request, struct buf *
 {
     struct survey_response response = survey_begin_response(request, out);
     uint64_t databases = reader_varint(&response.request);
-    struct bytes user = effects_read_string(&response.request);
+    struct bytes user = reader_sized(&response.request);
     struct slowlog *log = log_of(clients, LOG_SLOW);
     unsigned left = response.request.failed ? 0 : CLUSTER_ENTRIES;
     struct buf item;
@@ -340,7 +340,7 @@ bool slowlog_respond(struct clients *clients, struct bytes request, struct buf *
 
 static void read_text(struct reader *in, char *out, size_t size)
 {
-    struct bytes text = effects_read_string(in);
+    struct bytes text = reader_sized(in);
 
     if (text.size > 0) {
         memcpy(out, text.data, MIN(text.size, size - 1));
@@ -363,7 +363,7 @@ static bool decode_entry(const struct survey_item *item, struct arena *arena,
             entry->has_waits = true;
         }
     }
-    struct bytes user = effects_read_string(&in);
+    struct bytes user = reader_sized(&in);
     entry->user = arena_buf(arena, user.size + 1);
     buf_put_bytes(&entry->user, user);
     read_text(&in, entry->address, sizeof(entry->address));
@@ -410,7 +410,7 @@ enum run run_rf_slowlog(struct invocation *in)
 
     buf_init(&request, CLIENTS_BUF_SIZE_MAX);
     buf_put_varint(&request, sees_others ? user->databases : 0);
-    effects_put_string(&request, user->name);
+    buf_put_sized(&request, user->name);
     survey_start(in->call, &(struct survey){SERVER_TOPIC_SLOWLOG, buf_bytes(&request),
                                             slowlog_respond, on_entries});
     buf_release(&request);

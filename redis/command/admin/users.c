@@ -39,8 +39,7 @@ struct change {
 static void change_encode(struct change change, struct buf *out)
 {
     buf_put_be32(out, change.deleted_count);
-    buf_put_varint(out, change.error.size);
-    buf_put_bytes(out, change.error);
+    buf_put_sized(out, change.error);
     buf_put_bytes(out, change.catalog);
 }
 
@@ -48,7 +47,7 @@ static struct change change_decode(struct reader *in)
 {
     struct change change = {.deleted_count = reader_be32(in)};
 
-    change.error = reader_bytes(in, reader_varint(in));
+    change.error = reader_sized(in);
     change.catalog = reader_bytes(in, reader_left(in));
     return change;
 }

@@ -45,7 +45,7 @@ static bool list_topics(const struct clients *clients, const struct filter *filt
             return false;
         }
         if (match == GLOB_MATCH) {
-            effects_put_string(out, name);
+            buf_put_sized(out, name);
         }
     }
     *skipped = 0;
@@ -91,7 +91,7 @@ static bool add_names(struct call *call, struct reader *in)
     struct listing *listing = call->state;
 
     while (!in->failed && reader_left(in) > 0) {
-        struct bytes name = effects_read_string(in);
+        struct bytes name = reader_sized(in);
         uint64_t hash = hash_seeded(name, call->clients->seed) | 1;
         if (in->failed || map_get(&listing->seen, hash) != NULL ||
             (call->command->variant != CHANNEL_PATTERN &&

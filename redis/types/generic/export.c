@@ -273,8 +273,7 @@ static bool convert_extents(struct exporter *exporter, const struct data_key *ke
         at = size = string.size;
         for (struct extent extent; at == size && string_value_next(&extents, &extent);) {
             buf_put_varint(&exporter->part, extent.offset);
-            buf_put_varint(&exporter->part, extent.bytes.size);
-            buf_put_bytes(&exporter->part, extent.bytes);
+            buf_put_sized(&exporter->part, extent.bytes);
             at = exporter->part.size >= PART_SIZE ? extent_end(extent) : size;
         }
         if (!sink.append(sink.context, buf_bytes(&exporter->part))) {

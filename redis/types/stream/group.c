@@ -123,7 +123,7 @@ static bool element_with_prefix(const struct group *group, uint64_t rank, struct
         return false;
     }
     struct element found = collection_at(collection_of(group), rank);
-    if (found.key.size < prefix.size || memcmp(found.key.data, prefix.data, prefix.size) != 0) {
+    if (!bytes_starts_with(found.key, prefix)) {
         return false;
     }
     *element =

@@ -138,7 +138,7 @@ static struct stream_entry decode_entry(struct stream *stream, struct stream_id 
     }
     struct bytes *strings = ARENA_ARRAY(data_temporary_arena(stream->call), struct bytes, count);
     for (uint64_t i = 0; i < count; i++) {
-        strings[i] = reader_bytes(&in, reader_varint(&in));
+        strings[i] = reader_sized(&in);
     }
     if (!reader_done(&in)) {
         collection_fail_corrupt(stream->collection);

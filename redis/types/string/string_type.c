@@ -98,7 +98,7 @@ static enum rdb_result rebuild_value(struct rebuild *rebuild)
     } else if (record->form == RDB_STRING_EXTENTS) {
         for (struct reader *in = &rebuild->input->reader; reader_left(in) > 0;) {
             uint64_t offset = reader_varint(in);
-            on_string_part(rebuild, offset, reader_bytes(in, (size_t)reader_varint(in)));
+            on_string_part(rebuild, offset, reader_sized(in));
         }
     } else {
         on_string_part(rebuild, 0, record->body);

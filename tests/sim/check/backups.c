@@ -69,7 +69,7 @@ void backups_on_logged(struct sim *sim, struct bytes segment)
         uint16_t partition = reader_be16(&in);
         (void)reader_be64(&in);
         (void)reader_varint(&in);
-        bool is_entry = snapshot_batch_field(&in).size > 0 && !in.failed;
+        bool is_entry = reader_sized(&in).size > 0 && !in.failed;
         const struct bytes entry = {start, (size_t)(in.at - start)};
         if (is_entry && map_set(&backups->logged, hash_xxh3(entry), backups) == NULL) {
             buf_put(&backups->logs[partition], entry.data + 2, entry.size - 2);
@@ -133,7 +133,7 @@ static void put_log_page(struct sim_backups *backups, const struct snapshot_requ
         const uint8_t *start = in.at;
         struct dot dot = {.actor = reader_be64(&in)};
         dot.counter = reader_varint(&in);
-        (void)snapshot_batch_field(&in);
+        (void)reader_sized(&in);
         if (!dotset_has(&known, dot) && !(backups->has_gaps && prng_chance(&backups->prng, 2))) {
             buf_put(out, start, (size_t)(in.at - start));
         }

@@ -179,7 +179,18 @@ TEST(big_endian_numbers_have_their_high_byte_first)
     }
 }
 
-UNIT_MAIN(order_is_total_and_agrees_with_equality, a_prefix_sorts_before_a_longer_string,
+TEST(a_text_starts_with_each_of_its_prefixes_and_with_nothing_else)
+{
+    const struct bytes text = BYTES_LITERAL("abc"), empty = {NULL, 0};
+
+    ck_assert(bytes_starts_with(empty, empty) && !bytes_starts_with(empty, text));
+    ck_assert(bytes_starts_with(text, BYTES_LITERAL("ab")) && bytes_starts_with(text, text));
+    ck_assert(!bytes_starts_with(text, BYTES_LITERAL("ac")));
+    ck_assert(!bytes_starts_with(text, BYTES_LITERAL("abcd")));
+}
+
+UNIT_MAIN(a_text_starts_with_each_of_its_prefixes_and_with_nothing_else,
+          order_is_total_and_agrees_with_equality, a_prefix_sorts_before_a_longer_string,
           case_is_ignored_for_ascii_letters_only, a_number_has_exactly_one_spelling,
           the_ends_of_the_range_parse_and_their_neighbours_do_not,
           numbers_that_redis_rejects_are_rejected, only_canonical_three_byte_numbers_parse,

@@ -1,6 +1,7 @@
 /* tests/unit/storage/test_rocks.c - the RocksDB store: the storage contract, open errors, disk
  * failures and kills. Each test gets its own empty directory under $TMPDIR. The in-memory store is
  * the reference model. */
+#include "storage/file.h"
 #include "storage/rocks.h"
 #include "storage/rocks_compaction.h"
 
@@ -783,7 +784,7 @@ static bool has_debt_limits(uint64_t soft, uint64_t hard)
              (unsigned long long)hard);
     ck_assert_int_eq(glob(pattern, 0, NULL, &files), 0);
     buf_init(&text, SIZE_MAX);
-    ck_assert(rocks_log_read_file(files.gl_pathv[files.gl_pathc - 1], &text));
+    ck_assert(file_read_all(files.gl_pathv[files.gl_pathc - 1], &text));
     buf_put_u8(&text, 0);
     bool has_both = strstr((char *)text.data, soft_line) != NULL &&
                     strstr((char *)text.data, hard_line) != NULL;

@@ -1,5 +1,6 @@
 /* tests/unit/storage/test_rocks_zeros.c - zeros stay ahead of the WAL, and a store recovers a
  * prefix of its commits whichever sectors reach the disk. */
+#include "storage/file.h"
 #include "storage/rocks_zeros.h"
 
 #include <fcntl.h>
@@ -118,7 +119,7 @@ static struct wal newest_wal(void)
 
     buf_init(&contents, SIZE_MAX);
     ck_assert(rocks_wal_find_newest(directory, wal.path));
-    ck_assert(rocks_log_read_file(wal.path, &contents));
+    ck_assert(file_read_all(wal.path, &contents));
     struct rocks_log log = {.file = buf_bytes(&contents)};
     while (rocks_log_next(&log, &head)) {
     }
@@ -174,7 +175,7 @@ static void take_image(struct image *image)
         struct file *file = &image->files[i];
         (void)snprintf(file->path, sizeof(file->path), "%s", found.gl_pathv[i]);
         buf_init(&file->contents, SIZE_MAX);
-        ck_assert(rocks_log_read_file(file->path, &file->contents));
+        ck_assert(file_read_all(file->path, &file->contents));
     }
     globfree(&found);
 }

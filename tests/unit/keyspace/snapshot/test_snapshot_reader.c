@@ -96,7 +96,7 @@ static struct bytes log_page_of(struct backup *backup, struct bytes partition)
                 const uint8_t *start = in.at;
                 (void)reader_be64(&in);
                 (void)reader_varint(&in);
-                is_wanted = snapshot_batch_field(&in).size > 0 && is_wanted;
+                is_wanted = reader_sized(&in).size > 0 && is_wanted;
                 buf_put(&page, start, is_wanted ? (size_t)(in.at - start) : 0);
             }
         }
