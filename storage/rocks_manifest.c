@@ -88,7 +88,7 @@ static bool find_end(const char *directory, bool is_live, char path[PATH_MAX],
     struct buf data;
 
     buf_init(&data, SIZE_MAX);
-    bool is_read = manifest_path(directory, path, PATH_MAX) && rocks_log_read_file(path, &data);
+    bool is_read = manifest_path(directory, path, PATH_MAX) && file_read_all(path, &data);
     if (is_read) {
         struct rocks_log log = {.file = buf_bytes(&data), .verifies = !is_live};
         struct bytes head;
