@@ -11,7 +11,6 @@
 
 enum {
     SUMMARIES_MAX = 4 * CURSORS_MAX,
-    REPEAT_MS = 100,
     PATIENCE_MS = 250, /* After this time, a poll does not wait for more than majorities. */
 };
 
@@ -19,13 +18,9 @@ struct poll {
     struct pending_request pending;
     struct callback waiter;
     struct arena arena;
-    struct vnode_layer *layer;
-    struct bytes name;
-    bool awaits_all;
     bool *awaited; /* By member. */
     unsigned awaited_count, silent_count;
     bool is_patient;
-    uint16_t compared; /* The partition whose epoch the requests and responses carry. */
     struct polled_partition *partitions;
     struct cursor_summary summaries[SUMMARIES_MAX];
     uint32_t summaries_count;
@@ -166,7 +161,6 @@ static struct message_poll_response answer(struct vnode_layer *layer, struct byt
 void cursor_poll_on_request(struct vnode_layer *layer, uint16_t from, const struct message *message)
 {
     struct message response = {.type = MESSAGE_POLL_RESPONSE,
-                               .partition = message->partition,
                                .request = message->request,
                                .poll_response = answer(layer, message->poll.name)};
 
@@ -236,21 +230,15 @@ struct tally_count cursor_poll_count(const struct env *env, uint16_t partition,
                        0 /* spare */);
 }
 
-/* Return the first partition in which no majority has answered, or -1. */
-static int find_incomplete(const struct env *env, const struct poll *poll)
+static bool has_majorities(const struct env *env, const struct poll *poll)
 {
     for (uint32_t i = 0; i < env->options.partitions_count; i++) {
         struct tally_count count = cursor_poll_count(env, (uint16_t)i, &poll->partitions[i]);
         if (count.got < count.needed) {
-            return (int)i;
+            return false;
         }
     }
-    return -1;
-}
-
-static bool has_majorities(const struct env *env, const struct poll *poll)
-{
-    return find_incomplete(env, poll) < 0;
+    return true;
 }
 
 static void finish(struct pending_request *pending)
@@ -265,28 +253,10 @@ static void finish(struct pending_request *pending)
     poll_free(poll);
 }
 
-static bool has_all_quorums(const struct vnodes *vnodes)
-{
-    for (uint32_t i = 0; i < vnodes->env->options.partitions_count; i++) {
-        if (!vnode_has_quorum(vnodes, (uint16_t)i)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* At the end of a move, this node can count on replicas that still believe that they are joining,
- * or that know that they have left. A poll that lacks their answers is repeated until its deadline.
- * It then carries that partition's epoch, so the node that is behind fetches the configuration. */
 static void finish_if_answered(struct poll *poll)
 {
-    struct env *env = poll->layer->env;
-
-    if (poll->awaited_count == 0 && !has_majorities(env, poll) &&
-        has_all_quorums(&poll->layer->vnodes)) {
-        poll->compared = (uint16_t)find_incomplete(env, poll);
-        pending_wake_at(env, &poll->pending, env->now.ns + REPEAT_MS * NS_PER_MS);
-    } else if (poll->awaited_count == 0 || (!poll->is_patient && has_majorities(env, poll))) {
+    if (poll->awaited_count == 0 ||
+        (!poll->is_patient && has_majorities(poll->pending.context, poll))) {
         finish(&poll->pending);
     }
 }
@@ -310,19 +280,10 @@ static void on_response(struct pending_request *pending, uint16_t from,
     }
 }
 
-static void ask(struct poll *poll);
-
 static void on_wake(struct pending_request *pending)
 {
-    struct poll *poll = poll_of(pending);
-
-    if (poll->awaited_count == 0) {
-        pending_renumber(pending->context, pending);
-        ask(poll);
-    } else {
-        poll->is_patient = false;
-        finish_if_answered(poll);
-    }
+    poll_of(pending)->is_patient = false;
+    finish_if_answered(poll_of(pending));
 }
 
 static void on_member(struct pending_request *pending, struct member_change change)
@@ -341,30 +302,16 @@ static const struct pending_kind POLL = {
     .on_member = on_member,
 };
 
-/* Forget any earlier answers, and ask all live replicas. This may free the poll. */
-static void ask(struct poll *poll)
+/* Ask all other replicas that are live. */
+static void ask(struct env *env, struct poll *poll, struct bytes name)
 {
-    struct env *env = poll->layer->env;
-    const struct message_poll_response own = answer(poll->layer, poll->name);
-
-    ASSERT(poll->awaited_count == 0);
-    memset(poll->partitions, 0, env->options.partitions_count * sizeof(*poll->partitions));
-    poll->summaries_count = 0;
-    poll->silent_count = 0;
-    poll->is_patient = true;
-    if (!poll->awaits_all) {
-        pending_wake_at(env, &poll->pending, env->now.ns + PATIENCE_MS * NS_PER_MS);
-    }
-    take(env, poll, env->options.self, &own);
     for (uint32_t i = 0; i < env->options.partitions_count; i++) {
         for (unsigned replica = 0; replica < env->replicas[i].count; replica++) {
             uint16_t member = env->replicas[i].members[replica];
             if (member != env->options.self && !poll->awaited[member] &&
                 member_is_live(env, member)) {
-                struct message message = {.type = MESSAGE_POLL,
-                                          .partition = poll->compared,
-                                          .request = poll->pending.id,
-                                          .poll = {poll->name}};
+                struct message message = {
+                    .type = MESSAGE_POLL, .request = poll->pending.id, .poll = {name}};
                 poll->awaited[member] = true;
                 poll->awaited_count++;
                 poll->silent_count++;
@@ -372,7 +319,6 @@ static void ask(struct poll *poll)
             }
         }
     }
-    finish_if_answered(poll);
 }
 
 void cursor_poll_start(struct vnode_layer *layer, struct bytes name, bool awaits_all,
@@ -382,16 +328,20 @@ void cursor_poll_start(struct vnode_layer *layer, struct bytes name, bool awaits
     struct poll *poll = mem_alloc_zero(1, sizeof(*poll));
 
     arena_init(&poll->arena, 4096);
-    poll->layer = layer;
-    poll->name = arena_copy_bytes(&poll->arena, name);
-    poll->awaits_all = awaits_all;
+    poll->is_patient = true;
     poll->waiter = waiter;
     poll->awaited = arena_alloc_zero(&poll->arena, CONFIGURATION_MEMBERS_MAX * sizeof(bool));
     poll->partitions =
-        ARENA_ARRAY(&poll->arena, struct polled_partition, env->options.partitions_count);
+        arena_alloc_zero(&poll->arena, env->options.partitions_count * sizeof(*poll->partitions));
     pending_add(env, &poll->pending, &POLL, env,
                 env->now.ns + env->config->request_timeout_ms * NS_PER_MS);
-    ask(poll);
+    if (!awaits_all) {
+        pending_wake_at(env, &poll->pending, env->now.ns + PATIENCE_MS * NS_PER_MS);
+    }
+    const struct message_poll_response own = answer(layer, name);
+    take(env, poll, env->options.self, &own);
+    ask(env, poll, name);
+    finish_if_answered(poll);
 }
 
 void cursor_polls_release(struct vnode_layer *layer)

@@ -253,7 +253,8 @@ static void start_read(struct changes_response *response, enum op_kind kind, str
 
     op.is_local = true;
     op.relay = response->origin;
-    if (response->epoch == source->env->replicas[response->partition].epoch) {
+    if (response->epoch == source->env->replicas[response->partition].epoch &&
+        !MUTANT(changes_not_relayed)) {
         op.relay_reaches = response->reachable;
     }
     op.parent = response->pending.id;

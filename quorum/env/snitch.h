@@ -48,9 +48,10 @@ void snitch_on_probe(struct env *env, uint16_t from, const struct message *messa
 /* Return true if `member` has recently been very slow, compared with the replicas of `partition`.
  * It is then probed, which shows its recovery without risking a client's request. */
 bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition);
-/* Return true if `member` is not live, or has left a probe unanswered for member_patience_ns. The
- * latter shows a cut link long before the heartbeats do. It does not count while large messages
- * fill the link, because the probe may be waiting behind them. */
+/* Return true if `member` is not live, or has left a probe unanswered for member_patience_ns, or
+ * for less if a request would otherwise have no time left for a relay. The probe shows a cut link
+ * long before the heartbeats do. It does not count while large messages fill the link, because it
+ * may be waiting behind them. */
 bool snitch_is_unresponsive(const struct env *env, uint16_t member);
 /* Return the replicas in `among` that have withdrawn, or for which snitch_avoids is true. */
 uint32_t snitch_avoided_replicas(struct env *env, uint16_t partition, uint32_t among);

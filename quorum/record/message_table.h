@@ -884,14 +884,13 @@ MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
     /* For each use that restores: the idle time in seconds (32 bits) and the frequency (8 bits). */
     FIELD_NUMBERS(2, uint64_t, restored))
 
-/* Change stream: asks which cursors lack writes of the receiver, in all partitions. The header's
- * partition only selects the epoch that both nodes compare. Before 2.3, the response names 0. */
-MESSAGE(61, POLL, poll, NO_KEY, EPOCH_NOTED,
+/* Change stream: asks which cursors lack writes of the receiver, in all partitions. */
+MESSAGE(61, POLL, poll, NO_KEY, EPOCH_ANY,
         cursor_poll_on_request, &keyspace->vnode, true,
     FIELD_BYTES(1, name, .max = 1 + CURSOR_NAME_MAX) /* Empty: a summary of every name. */)
 
 /* Change stream: the sender's copies of the cursors, compared with its dot sets. */
-MESSAGE(62, POLL_RESPONSE, poll_response, NO_KEY, EPOCH_NOTED,
+MESSAGE(62, POLL_RESPONSE, poll_response, NO_KEY, EPOCH_ANY,
         pending_on_response, &keyspace->env, true,
     FIELD_NUMBERS(1, uint16_t, examined) /* The partitions of which it is a ready replica. */
     FIELD_LIST(2, message_due, due)

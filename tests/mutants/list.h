@@ -81,11 +81,13 @@
     X(scan_trusts_one_replica, 5, "a key that only some replicas list is read with a quorum")      \
     /* The change stream. */                                                                       \
     X(changes_gap_ignored, 0, "a consumer whose writes are in no log gets the partition whole")    \
+    X(changes_not_relayed, 0, "repeated reads succeed if only the consumer's node has a quorum")   \
     X(changes_flush_ignored, 0, "a flush in the log resets the database for a consumer")           \
     X(changes_listed_anywhere, 0, "a cursor gives up the dots that the listing replica lacks")     \
     X(log_hold_ignored, 0, "a cursor keeps the entries that it lacks in the dot log")              \
     /* Incremental backups. */                                                                     \
     X(increment_trusts_log, 0, "a partition is read whole if the logs lack an entry")              \
+    X(snapshot_needs_all_replicas, 0, "a snapshot can be taken while a replica is down")           \
     X(backup_needs_all_sources, 0, "a backup continues while the other sources are a quorum")      \
     X(increment_keeps_lost_write, 0, "a partition is read whole if a write is lost")               \
     X(increment_ignores_locks, 0, "an increment has the committed writes that are locked")         \

@@ -15,11 +15,11 @@
 #include "ring/slot.h"
 #include "tests/lib/fakes/memory.h"
 #include "tests/sim/check/refusals.h"
+#include "tests/sim/check/retries.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 
-enum { BACKUPS_MAX = 40 };
-enum { STARTED_MS = 3000 }; /* All initial members serve within this time of the first. */
+enum { BACKUPS_MAX = 40, RETRY_MS = 250 };
 
 /* A key of a backup. */
 struct item {
@@ -51,6 +51,7 @@ struct sim_backups {
     struct buf logs[SIM_PARTITIONS_MAX]; /* Each entry that any node has logged. */
     struct map logged;                   /* Those entries, by their hash. */
     struct image image;
+    struct retries retries;
 
     /* The current snapshot. */
     struct sim *sim;
@@ -585,69 +586,32 @@ static void back_up(struct sim_backups *backups, struct snapshot_sources *source
     image_release(&whole);
 }
 
-static bool knows_latest_placement(const struct sim *sim, unsigned node)
+/* Return whether some node must serve its clients. After convergence, faults/recover.h may destroy
+ * most members, even in a run without faults. */
+static bool have_clients_quorums(struct sim *sim)
 {
-    const struct env *env = state_env(sim, node);
+    const struct command command = {.kind = COMMAND_OTHER, .sent_ns = sim->now_ns};
 
-    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        const struct env *other = state_env(sim, i);
-        for (uint32_t p = 0; other != NULL && other->serving && p < sim->swarm.partitions; p++) {
-            if (env->replicas[p].epoch < other->replicas[p].epoch) {
-                return false;
-            }
-        }
-    }
-    return true;
-}
-
-static bool suspects_loss(const struct sim *sim, unsigned node)
-{
-    const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
-
-    for (uint16_t p = 0; p < sim->swarm.partitions; p++) {
-        if (keyspace_transfer_reason(keyspace, p) == TRANSFER_SUSPECT) {
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && !sim->converged; i++) {
+        if (sim->nodes[i].core != NULL && refusals_are_failures(sim, i, &command)) {
             return true;
         }
     }
     return false;
 }
 
-/* Return whether every node that serves is a source, and one of them must serve its clients. */
-static bool must_be_possible(struct sim *sim, uint64_t left_out)
+/* Return false if the attempt has omitted a node that a real one would include: it was left out at
+ * random, or has an open batch, which RF.SNAPSHOT CREATE commits. */
+static bool has_asked_all(const struct sim *sim, uint64_t left_out)
 {
-    bool must_serve = false;
-
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        struct node *core = sim->nodes[i].core;
-        if (core == NULL || core->env.state != NODE_SERVING) {
-            continue;
-        }
-        if (i == left_out || keyspace_batch_is_open(core->env.keyspace)) {
+        const struct node *core = sim->nodes[i].core;
+        if (core != NULL && core->env.state == NODE_SERVING &&
+            (i == left_out || keyspace_batch_is_open(core->env.keyspace))) {
             return false;
         }
-        /* Excuse: A backup may be impossible at a moment at which a node has yet to learn of a
-         * move. A request makes such a node fetch the placement, but a snapshot cannot. */
-        if (!knows_latest_placement(sim, i)) {
-            return false;
-        }
-        /* Excuse: If a disk has silently lost a write that other replicas had missed, those cannot
-         * tell who has lost it, and count toward no quorum until they have copied the partition. A
-         * backup may be impossible meanwhile. */
-        if (sim->swarm.faults[FAULT_SILENT_LOSS] && suspects_loss(sim, i)) {
-            return false;
-        }
-        must_serve |= refusals_are_failures(
-            sim, i, &(struct command){.kind = COMMAND_OTHER, .sent_ns = sim->now_ns});
     }
-    /* Excuse: A backup may be impossible for STARTED_MS after the cluster has formed, which faults
-     * can delay. The members begin to serve one after another. A request can wait for them, but a
-     * snapshot is of one moment. */
-    if (sim->now_ns < refusals_formed_ns(sim) + STARTED_MS * NS_PER_MS) {
-        return false;
-    }
-    /* After convergence, faults/recover.h may destroy most members, even in a run without faults.
-     */
-    return must_serve && !sim->converged;
+    return true;
 }
 
 static void run_step(struct sim *sim, struct sim_event *event)
@@ -669,9 +633,13 @@ static void run_step(struct sim *sim, struct sim_event *event)
     }
     bool is_possible = has_quorums(&sources);
     if (is_possible) {
+        retries_on_progress(&backups->retries);
         back_up(backups, &sources);
-    } else if (must_be_possible(sim, left_out)) {
-        sim_fail(sim, CHECK_BACKUP, "no backup is possible, although clients have their quorums");
+    } else if (has_asked_all(sim, left_out) &&
+               retries_on_failure(sim, &backups->retries, sim->now_ns, have_clients_quorums(sim))) {
+        sim_fail(sim, CHECK_BACKUP,
+                 "no backup has been possible for %d ms, although clients have their quorums",
+                 RETRIES_MAX_MS);
     }
     for (unsigned i = 0; i < count; i++) {
         buf_release(&backups->sources[i].records);
@@ -679,7 +647,9 @@ static void run_step(struct sim *sim, struct sim_event *event)
     }
     snapshot_sources_release(&sources);
     arena_release(&backups->arena);
-    if (backups->count < BACKUPS_MAX && !sim->converged) {
+    if (retries_are_running(&backups->retries)) {
+        sim_after(sim, event, RETRY_MS * NS_PER_MS);
+    } else if (backups->count < BACKUPS_MAX && !sim->converged) {
         uint64_t period_ns = sim->swarm.load_ns / (BACKUPS_MAX - BACKUPS_MAX / 4);
         sim_after(sim, event, around(&backups->prng, is_possible ? period_ns : period_ns / 4));
     }
@@ -691,7 +661,7 @@ void backups_begin(struct sim *sim)
     struct prng prng;
 
     prng_init(&prng, swarm->seed ^ 0x4241434bULL);
-    if (prng_chance(&prng, 2)) {
+    if (prng_chance(&prng, 2) && !swarm->faults_last) {
         return;
     }
     struct sim_backups *backups = sim->backups = mem_alloc_zero(1, sizeof(*backups));
@@ -705,6 +675,11 @@ void backups_begin(struct sim *sim)
     image_init(&backups->image, swarm->partitions);
     arena_init(&backups->arena, 16 * 1024);
     sim_after(sim, &backups->step, 300 * NS_PER_MS);
+}
+
+bool backups_are_retried(const struct sim *sim)
+{
+    return sim->backups != NULL && retries_are_running(&sim->backups->retries);
 }
 
 void backups_release(struct sim *sim)

@@ -5,7 +5,7 @@
  * increments must show the same values as a whole read, and its accounts must be balanced.
  *
  * A backup may fail only if the failed sources and the corrupt copies of one record leave no
- * quorum. It must be possible to begin one while clients must be served (refusals.h). */
+ * quorum. An attempt that finds no quorum of sources is repeated, and retries.h limits the time. */
 #pragma once
 
 #include "tests/sim/check/excuses.h"
@@ -18,5 +18,7 @@ void backups_begin(struct sim *sim);
 void backups_on_logged(struct sim *sim, struct bytes segment);
 /* A key differs from a whole read. Fail with the text `what`, unless that is excused. */
 void backups_on_difference(struct sim *sim, struct subject subject, const char *what);
+/* Return true while an attempt is being repeated that must succeed in time. */
+bool backups_are_retried(const struct sim *sim);
 /* Free all memory. */
 void backups_release(struct sim *sim);

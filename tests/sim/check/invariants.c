@@ -767,6 +767,10 @@ bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
     if (!writes_have_arrived(sim, replicas, detail, detail_size)) {
         return false;
     }
+    if (backups_are_retried(sim)) {
+        (void)snprintf(detail, detail_size, "no backup is possible");
+        return false;
+    }
     if (scans_have_consumer(sim)) {
         (void)snprintf(detail, detail_size, "the consumer of changes has not been deleted");
         return false;

@@ -23,8 +23,8 @@ void refusals_observe(struct sim *sim);
 /* Record a fault of the link between nodes `a` and `b`, or of the node if they are equal. */
 void refusals_on_fault(struct sim *sim, unsigned a, unsigned b, uint64_t until_ns);
 
-/* Return when a node was first seen to serve, or 0 if the cluster has not formed yet. */
-uint64_t refusals_formed_ns(const struct sim *sim);
+/* Return false for an error that tells a client not to try again, which no fault explains. */
+bool refusals_is_for_retry(const struct resp_value *reply);
 /* Return whether `node` must serve `command`, which is in flight. */
 bool refusals_are_failures(struct sim *sim, unsigned node, const struct command *command);
 /* Check a reply of `node`. `client` is NULL if the command is not from a client of client.h. */

@@ -7,6 +7,7 @@
 #include "base/time_units.h"
 #include "tests/sim/check/changes.h"
 #include "tests/sim/check/refusals.h"
+#include "tests/sim/check/retries.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -49,9 +50,10 @@ struct sim_scans {
     int64_t cursor;
 
     struct sim_consumer consumer;
-    bool has_consumer; /* It may exist in the cluster. */
-    bool is_draining;  /* No key is written until the consumer has caught up. */
-    bool has_drained;  /* That has happened after the last write of the run. */
+    struct retries retries; /* Of the consumer, which meanwhile stays with its node. */
+    bool has_consumer;      /* It may exist in the cluster. */
+    bool is_draining;       /* No key is written until the consumer has caught up. */
+    bool has_drained;       /* That has happened after the last write of the run. */
 };
 
 /* The database holds no other keys. */
@@ -166,7 +168,8 @@ static void send_for_consumer(struct sim *sim, bool has_ended)
         sim_after(sim, &scans->step, 250 * NS_PER_MS);
     } else if (scans->has_drained) {
         send_line(sim, DELETE_CONSUMER, "RF.CHANGES DELETE c");
-    } else if (scans->is_draining || prng_chance(&scans->prng, 4)) {
+    } else if (scans->is_draining || prng_chance(&scans->prng, 4) ||
+               retries_are_running(&scans->retries)) {
         send_line(sim, CONSUME,
                   sim_consumer_command(&scans->consumer, &scans->prng, &scans->arena));
     } else if (scans->loaded_count < KEYS_COUNT) {
@@ -197,7 +200,7 @@ static void run_step(struct sim *sim, struct sim_event *event)
         resp_client_clear(&scans->parser);
         scans->node = (unsigned)prng_below(&scans->prng, sim->swarm.shape.nodes);
         scans->connection = net_connect(sim, SCANS_CLIENT, scans->node, LISTENER_STANDALONE);
-    } else if (prng_chance(&scans->prng, 16)) {
+    } else if (prng_chance(&scans->prng, 16) && !retries_are_running(&scans->retries)) {
         disconnect(sim);
         sim_after(sim, event, 0);
     } else if (scans->has_consumer) {
@@ -311,6 +314,27 @@ static void on_consumer_reply(struct sim *sim, const struct resp_value *reply)
     }
 }
 
+/* An error that is not for a retry, and the last one of too many, are judged as those of clients.
+ */
+static void check_progress(struct sim *sim, const struct resp_value *reply)
+{
+    struct sim_scans *scans = sim->scans;
+    struct command command = {
+        .kind = COMMAND_OTHER, .name = "repeated calls of RF.CHANGES", .sent_ns = scans->sent_ns};
+
+    /* check/changes.h judges whether the consumer may be gone. */
+    if (reply->type != RESP_ERROR || resp_is_error(reply, "BUSYCONSUMER") ||
+        resp_is_error(reply, "NOCONSUMER")) {
+        retries_on_progress(&scans->retries);
+    } else if (!refusals_is_for_retry(reply)) {
+        refusals_check(sim, scans->node, NULL, &command, reply);
+    } else if (retries_on_failure(sim, &scans->retries, scans->sent_ns,
+                                  refusals_are_failures(sim, scans->node, &command))) {
+        command.sent_ns = scans->retries.since_ns;
+        refusals_check(sim, scans->node, NULL, &command, reply);
+    }
+}
+
 static void on_reply(struct sim *sim, const struct resp_value *reply)
 {
     struct sim_scans *scans = sim->scans;
@@ -320,15 +344,15 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
                       memcmp(reply->text.data, "TRYAGAIN", 8) == 0;
 
     trace_line(&sim->trace, sim->now_ns, "scanner > %s", has_failed ? "an error" : "done");
-    /* Excuse: RF.CHANGES stores its cursors with causal writes. Like RF.SET, it may end with
-     * -UNCERTAIN if such a write had just been forwarded to a node that fails (guarantee 18). */
-    const struct command command = {.kind = COMMAND_OTHER,
-                                    .name = scans->kind >= CONSUME ? "RF.CHANGES"
-                                                                   : "the client that scans",
-                                    .is_unrepeatable = scans->kind >= CONSUME,
-                                    .is_of_consumer = scans->kind >= CONSUME,
-                                    .sent_ns = scans->sent_ns};
-    refusals_check(sim, scans->node, NULL, &command, reply);
+    if (scans->kind >= CONSUME) {
+        check_progress(sim, reply);
+    } else {
+        refusals_check(sim, scans->node, NULL,
+                       &(struct command){.kind = COMMAND_OTHER,
+                                         .name = "the client that scans",
+                                         .sent_ns = scans->sent_ns},
+                       reply);
+    }
     if (scans->kind == WRITE && !is_refused) {
         apply_write(scans, has_failed ? UNKNOWN : scans->written);
     } else if (scans->kind == SELECT && has_failed) {

@@ -294,7 +294,7 @@ static void fault_run(struct sim *sim, struct sim_event *event)
         return;
     }
     bool cuts = sim->swarm.faults[FAULT_PARTITION] || sim->swarm.faults[FAULT_LINK];
-    if (cuts && prng_chance(&sim->prng, 3)) {
+    if (cuts && !sim->swarm.faults_last && prng_chance(&sim->prng, 3)) {
         sim_mark(sim, MARK_HEAL);
         trace_line(&sim->trace, sim->now_ns, "network healed");
         net_partition_end(sim);

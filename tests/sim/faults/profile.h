@@ -76,6 +76,7 @@ enum profile {
     PROFILE_PATHS,           /* Pipelined SETs of the same keys are commits and plain writes. */
     PROFILE_LATE_HINTS,      /* A coordinator loses its disk while its fallbacks are away. */
     PROFILE_MIXED,           /* Causal and ordinary commands meet on the same keys. */
+    PROFILE_RETRIES,         /* Backups and a consumer go on beside faults that last. */
     PROFILES_COUNT,
 };
 

@@ -343,6 +343,18 @@ static void fetch_run(struct sim *sim, struct sim_event *event)
     sim_after(sim, event, around(&sim->moves->prng, (uint64_t)BEHIND_MS * 1000000));
 }
 
+void replica_moves_spread(struct sim *sim)
+{
+    if (!replica_moves_enabled(sim)) {
+        return;
+    }
+    for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+        for (unsigned p = 0; p < sim->swarm.partitions; p++) {
+            deliver_set(sim, node, p, newest(sim, p));
+        }
+    }
+}
+
 void replica_moves_begin(struct sim *sim)
 {
     sim->moves->event.run = moves_run;

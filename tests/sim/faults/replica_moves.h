@@ -19,6 +19,8 @@ void replica_moves_init(struct sim *sim);
 void replica_moves_release(struct sim *sim);
 /* Record the initial replica sets, and schedule handoffs if the run has any. */
 void replica_moves_begin(struct sim *sim);
+/* Deliver the newest replica sets to all nodes that serve, if the run has handoffs. */
+void replica_moves_spread(struct sim *sim);
 /* Return whether all handoffs have finished on all nodes. Otherwise describe one in `detail`. */
 bool replica_moves_settled(const struct sim *sim, char *detail, size_t size);
 /* Return the size of the newest replica set of `partition`. */

@@ -80,7 +80,6 @@ struct command {
     bool is_transaction;             /* Only for COMMAND_TIMED. */
     bool is_regional;                /* The request must not wait for another region. */
     bool is_unrepeatable;   /* COMMAND_OTHER: a causal write, or one of a `quorum` database. */
-    bool is_of_consumer;    /* COMMAND_OTHER: RF.CHANGES. */
     unsigned raised_quorum; /* The larger of the R and W that the command asks for, or 0. */
     const char *name;       /* For the report of a failure: a static string, or NULL. */
     uint64_t sent_ns;

@@ -1,6 +1,5 @@
 /* tests/unit/keyspace/changes/test_changes_faults.c - the change stream with a faulty peer or a
  * slow disk. */
-#include "keyspace/changes/poll.h"
 #include "keyspace/dispatch.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/membership.h"
@@ -158,61 +157,6 @@ TEST(a_slow_read_fails_a_page_with_an_outcome_that_version_2_0_knows)
     txn_cluster_free(cluster);
 }
 
-static enum fate deliver_only_polls(const struct txn_cluster *cluster,
-                                    const struct envelope *envelope)
-{
-    enum message_type type = envelope->message->type;
-
-    (void)cluster;
-    return type == MESSAGE_POLL || type == MESSAGE_POLL_RESPONSE ? FATE_DELIVER : FATE_DROP;
-}
-
-static void on_polled(void *context, uint64_t token, const void *answer)
-{
-    (void)token;
-    *(bool *)context = ((const struct poll_result *)answer)->is_complete;
-}
-
-/* A polls at the end of a move of the last partition, of which only `late` has not learned. */
-static void poll_after_move(struct replica_set from, struct replica_set to, uint16_t late)
-{
-    struct txn_cluster *cluster = txn_cluster_new(2, 2, 2, 2);
-    struct keyspace *behind = cluster->nodes[late].keyspace;
-    uint16_t partition = (uint16_t)(behind->env.options.partitions_count - 1);
-    const struct replica_sets joint = {.epoch = 2, .old = from, .new = to};
-    const struct replica_sets moved = {.epoch = 3, .new = to};
-    bool is_complete = false;
-
-    ck_assert_uint_gt(partition, 0);
-    cluster->config.request_timeout_ms = 1000;
-    txn_cluster_filter(cluster, deliver_only_polls);
-    keyspace_set_replicas(behind, txn_cluster_now(cluster), partition, &joint);
-    keyspace_set_replicas(cluster->nodes[late == A ? B : A].keyspace, txn_cluster_now(cluster),
-                          partition, &moved);
-    cursor_poll_start(&cluster->nodes[A].keyspace->vnode, bytes_of("cname"), false /* awaits_all */,
-                      (struct callback){on_polled, &is_complete, 0});
-    txn_cluster_run(cluster, 500);
-    ck_assert(!is_complete);
-    ck_assert_uint_gt(behind->env.stats.newer_epoch_messages, 0);
-
-    keyspace_set_replicas(behind, txn_cluster_now(cluster), partition, &moved);
-    txn_cluster_run(cluster, 400);
-    ck_assert(is_complete);
-    txn_cluster_free(cluster);
-}
-
-TEST(a_node_that_polls_former_replicas_fetches_the_configuration)
-{
-    poll_after_move((struct replica_set){2, 2, 2, {A, B}}, (struct replica_set){1, 1, 1, {A}}, A);
-}
-
-TEST(a_polled_replica_that_believes_it_is_joining_fetches_the_configuration)
-{
-    poll_after_move((struct replica_set){1, 1, 1, {A}}, (struct replica_set){2, 2, 2, {A, B}}, B);
-}
-
-UNIT_MAIN(a_node_that_polls_former_replicas_fetches_the_configuration,
-          a_polled_replica_that_believes_it_is_joining_fetches_the_configuration,
-          a_slow_read_fails_a_page_with_an_outcome_that_version_2_0_knows,
+UNIT_MAIN(a_slow_read_fails_a_page_with_an_outcome_that_version_2_0_knows,
           keys_in_the_response_to_a_create_are_ignored, a_listing_waits_until_a_flush_is_durable,
           a_flush_during_the_scan_leaves_the_cursor_where_it_is)
