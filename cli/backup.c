@@ -5,6 +5,7 @@
 #include "cli/backup/backup.h"
 #include "cli/backup/inspect.h"
 #include "cli/backup/restore.h"
+#include "cli/backup/restore_point.h"
 #include "cli/backup/times.h"
 #include "client/interrupt.h"
 #include "client/target.h"
@@ -303,7 +304,7 @@ static int restore(struct request *request, const struct restore_options *option
     struct restore_result result;
     int status = 1;
 
-    if (point != NULL && restore_run(options, point, &result)) {
+    if (point != NULL && restore_run(options, restore_point_source(point), &result)) {
         if (!options->is_plan) {
             print_restored(options, &result, restore_point_time_ms(point));
         }
@@ -326,21 +327,6 @@ static int restore(struct request *request, const struct restore_options *option
     return status;
 }
 
-static bool parse_mode(const char *flag, const char *text, enum restore_mode *mode)
-{
-    static const char *const NAMES[] = {
-        [RESTORE_NONE] = "none", [RESTORE_MISSING] = "missing", [RESTORE_REPLACE] = "replace"};
-
-    for (unsigned i = RESTORE_NONE; text != NULL && i < ARRAY_COUNT(NAMES); i++) {
-        if (strcmp(text, NAMES[i]) == 0) {
-            *mode = i;
-            return true;
-        }
-    }
-    return text == NULL ||
-           flags_refuse("restore", "%s needs none, missing or replace, not '%s'", flag, text);
-}
-
 /* Narrow request->selection. The texts may be NULL. Return false after printing an error. */
 static bool select_keys(struct request *request, uint64_t database, const char *pattern,
                         const char *slots)
@@ -360,8 +346,10 @@ static bool select_keys(struct request *request, uint64_t database, const char *
 int restore_main(int count, char **arguments)
 {
     struct request request = {0};
-    struct restore_options options = {
-        .database = RESTORE_ANY_DATABASE, .into = RESTORE_ANY_DATABASE, .layers = &request.layers};
+    struct restore_options options = {.subcommand = "restore",
+                                      .database = RESTORE_ANY_DATABASE,
+                                      .into = RESTORE_ANY_DATABASE,
+                                      .layers = &request.layers};
     const char *pattern = NULL, *slots = NULL, *users = NULL, *functions = NULL;
     bool keeps = false, replaces = false;
     const struct flag flags[] = {
@@ -386,8 +374,8 @@ int restore_main(int count, char **arguments)
 
     if (!request_parse(&request, &syntax, count, arguments) ||
         !select_keys(&request, options.database, pattern, slots) ||
-        !parse_mode("--users", users, &options.users) ||
-        !parse_mode("--functions", functions, &options.functions)) {
+        !restore_parse_mode("restore", "--users", users, &options.users) ||
+        !restore_parse_mode("restore", "--functions", functions, &options.functions)) {
         return EXIT_USAGE;
     }
     bool has_database = options.database != RESTORE_ANY_DATABASE;

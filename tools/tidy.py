@@ -46,11 +46,11 @@ ACYCLIC_FOLDERS = ("ring/", "storage/", "redis/session/", "redis/pubsub/", "redi
 LIBRARIES = (
     (r"msgpack(\.h|/)", ("base/schema.c", "redis/script/lib_msgpack.c")),
     (r"lua[a-z-]*\.h|lauxlib\.h", ("redis/script/",)),
-    (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
+    (r"rocksdb/", ("storage/rocks.c", "storage/rocks_", "cli/migrate/old_store.c")),
     (r"zstd\.h", ("cli/backup/frame.c",)),
     (r"jansson\.h", ("client/fields.h",)),
     (r"zlib\.h", ("cli/bug_report/archive.c",)),
-    (r"xxhash\.h|openssl/", ("base/base64.c", "base/hash.c", "node/http/", "node/tls/")),
+    (r"xxhash\.h|openssl/", ("base/base64.c", "base/hash.c", "cli/backup/legacy.c", "node/http/", "node/tls/")),
     (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/http/", "node/io/", "client/", "cli/")),
 )
 BANNED = {

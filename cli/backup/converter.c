@@ -95,8 +95,7 @@ static void report(const struct converter *converter, const struct key_parts *ke
                  key->user, text);
 }
 
-/* Count a value, and pass it to the reader. */
-static bool value_reader_take(struct value_reader *reader, const struct value *value)
+bool value_reader_take(struct value_reader *reader, const struct value *value)
 {
     *(value->records->kind == RDB_RECORD_KEY ? &reader->keys : &reader->libraries) += 1;
     return reader->take == NULL || reader->take(reader->context, value);
@@ -133,6 +132,10 @@ static bool write_file(struct converter *converter, const struct key_parts *key,
                                               : RDB_COMMON);
     rdb_file_put_database(&converter->text, key->database);
     scratch_append(&converter->value, buf_bytes(&converter->text));
+    if (converter->options.put_key != NULL) {
+        return converter->options.put_key((struct export_pages){get_pages, converter}, key->user,
+                                          head, sink);
+    }
     return exporter_put_key(converter->exporter, key->user, head, sink);
 }
 

@@ -50,6 +50,10 @@ struct converter_options {
      * owner passes the head to converter_put_head later. False ends the conversion. */
     bool (*defer)(void *context, struct bytes key, const struct version *head,
                   const struct collection_id *id);
+    /* If not NULL, this function takes the place of exporter_put_key, for heads in an old format.
+     */
+    bool (*put_key)(struct export_pages pages, struct bytes name, const struct version *head,
+                    struct export_sink sink);
 };
 
 /* Return a converter. */
@@ -64,6 +68,8 @@ MUST_CHECK bool converter_put(struct converter *converter, struct bytes key,
 MUST_CHECK bool converter_put_head(struct converter *converter, struct bytes key,
                                    const struct version *head);
 
+/* Count a value, and pass it to the reader. */
+MUST_CHECK bool value_reader_take(struct value_reader *reader, const struct value *value);
 /* Print what is missing, and return true, if anything is. */
 bool value_omissions_report(const char *subcommand, struct value_omissions omissions);
 /* Clear the progress line, and print a remark about a key. */

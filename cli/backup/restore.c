@@ -18,7 +18,7 @@
 
 struct restore {
     const struct restore_options *options;
-    struct restore_point *point;
+    const struct restore_source *source;
     struct restore_result *result;
     struct loader *loader;
     struct key_writer *writer; /* The values go to this, to the survey, or to both. */
@@ -39,7 +39,7 @@ PRINTF_LIKE(2, 3) static void refuse(struct restore *restore, const char *format
     restore->is_refused = true;
     progress_clear(loader_progress(restore->loader));
     va_start(arguments, format);
-    flags_vrefuse("restore", format, arguments);
+    flags_vrefuse(restore->options->subcommand, format, arguments);
     va_end(arguments);
 }
 
@@ -65,7 +65,7 @@ static enum restore_mode mode_of(const struct restore *restore, enum restore_mod
 static redisReply *call_marker(struct restore *restore, const char *command)
 {
     const struct bytes argv[] = {bytes_of(command), BYTES_LITERAL(RESTORE_MARKER_KEY),
-                                 bytes_of(restore_point_identity(restore->point))};
+                                 bytes_of(restore->source->identity)};
 
     /* With --keep or --replace, the user may lack access to the marker, so an error is allowed. */
     if (!is_whole(restore)) {
@@ -119,7 +119,7 @@ static void refuse_other_snapshot(struct restore *restore, const char *identity)
     const char *advice = "Discard it with `FLUSHALL`";
     char time[LAYER_TIME_SIZE];
 
-    for (size_t i = 0; i < layers->count; i++) {
+    for (size_t i = 0; layers != NULL && i < layers->count; i++) {
         if (strcmp(layers->items[i].file, identity) == 0) {
             advice = arena_printf(&restore->arena,
                                   "Finish it with `--at %s`, or discard it with FLUSHALL",
@@ -138,11 +138,11 @@ static void check_cluster(struct restore *restore)
     redisReply *marker = restore->options->is_part ? NULL : call_marker(restore, "GET");
     bool has_marker = marker != NULL && marker->type == REDIS_REPLY_STRING;
 
-    restore->is_repeated =
-        has_marker && strcmp(marker->str, restore_point_identity(restore->point)) == 0;
+    restore->is_repeated = has_marker && strcmp(marker->str, restore->source->identity) == 0;
     if (restore->is_repeated) {
-        fprintf(stderr, "ringfort restore: an earlier restore of this backup did not finish; "
-                        "repeating it\n");
+        fprintf(stderr,
+                "ringfort %s: an earlier restore of this data did not finish; repeating it\n",
+                restore->options->subcommand);
     } else if (has_marker && is_whole(restore)) {
         refuse_other_snapshot(restore, marker->str);
     }
@@ -156,7 +156,7 @@ static void check_cluster(struct restore *restore)
 /* A backup from a higher feature level can have data types that this cluster would refuse. */
 static void check_feature_level(struct restore *restore)
 {
-    unsigned needed = restore_point_manifest(restore->point)->feature_level;
+    unsigned needed = restore->source->manifest->feature_level;
     unsigned level = loader_feature_level(restore->loader);
 
     if (needed > level) {
@@ -292,7 +292,7 @@ static bool read_values(struct restore *restore, const char *verb)
     if (reads_nothing(restore->options)) {
         return true;
     }
-    bool is_done = restore_point_read(restore->point, verb, &reader);
+    bool is_done = restore->source->read(restore->source->context, verb, &reader);
     restore->result->corrupt_keys = reader.corrupt_keys;
     restore->result->omissions = reader.omissions;
     restore->result->selects_nothing = restore->options->is_part && !restore->options->omits_keys &&
@@ -364,9 +364,9 @@ static void check_other_writers(struct restore *restore)
     }
     if (count > own_count) {
         fprintf(stderr,
-                "ringfort restore: warning: clients have created %" PRIu64 " keys meanwhile; the "
+                "ringfort %s: warning: clients have created %" PRIu64 " keys meanwhile; the "
                 "restore may have replaced their writes to keys of the snapshot\n",
-                count - own_count);
+                restore->options->subcommand, count - own_count);
     }
 }
 
@@ -375,12 +375,12 @@ static void check_other_writers(struct restore *restore)
 static bool restore_settings(struct restore *restore)
 {
     const struct restore_options *options = restore->options;
-    const struct manifest *manifest = restore_point_manifest(restore->point);
+    const struct manifest *manifest = restore->source->manifest;
     const struct bytes list = is_whole(restore) || options->applies_settings
                                   ? manifest->fields[MANIFEST_TAG_SETTINGS]
                                   : (struct bytes){0};
 
-    if (list.size == 0 && options->applies_settings) {
+    if (list.size == 0 && options->applies_settings && options->layers != NULL) {
         printf("The snapshot has no settings to apply.\n");
     }
     if (list.size == 0 && !options->is_plan) {
@@ -400,7 +400,7 @@ static bool restore_settings(struct restore *restore)
 /* If the user may not read the cluster's id, assume the same cluster: that creates no users. */
 static bool is_same_cluster(struct restore *restore)
 {
-    const struct manifest *manifest = restore_point_manifest(restore->point);
+    const struct manifest *manifest = restore->source->manifest;
     const char *id = loader_data_id(restore->loader);
     char text[2 * MANIFEST_CLUSTER_ID_SIZE + 1];
 
@@ -411,11 +411,11 @@ static bool is_same_cluster(struct restore *restore)
 static struct bytes latest_users(struct restore *restore)
 {
     const struct layers *layers = restore->options->layers;
-    const struct layer *latest = layers_at(layers, INT64_MAX);
+    const struct layer *latest = layers != NULL ? layers_at(layers, INT64_MAX) : NULL;
     struct manifest manifest;
 
-    if (latest == NULL || latest->name.time_ms <= restore_point_time_ms(restore->point)) {
-        return restore_point_manifest(restore->point)->users;
+    if (latest == NULL || latest->name.time_ms <= restore->source->time_ms) {
+        return restore->source->manifest->users;
     }
     return manifest_get(layers->location, latest, &restore->arena, &manifest) == LOCATION_OK
                ? manifest.users
@@ -428,9 +428,10 @@ static void write_users(struct restore *restore)
     struct restore_users_options users = {
         .mode = options->is_part ? mode_of(restore, options->users) : options->users,
         .is_in_use = !is_whole(restore),
-        .users = restore_point_manifest(restore->point)->users,
+        .users = restore->source->manifest->users,
         .is_same_cluster = is_same_cluster(restore),
         .own_name = options->client.user,
+        .is_backup = options->layers != NULL,
         .is_plan = options->is_plan};
 
     if (users.mode == RESTORE_DEFAULT && !users.is_same_cluster && !users.is_in_use) {
@@ -495,8 +496,7 @@ static bool show_plan(struct restore *restore)
 {
     char time[LAYER_TIME_SIZE];
 
-    printf("The snapshot is from %s.\n",
-           layer_format_time(restore_point_time_ms(restore->point), time));
+    printf("The snapshot is from %s.\n", layer_format_time(restore->source->time_ms, time));
     if (!restore_settings(restore) || !survey_keys(restore)) {
         return false;
     }
@@ -512,8 +512,8 @@ static bool run(struct restore *restore)
     if (!goes_on(restore)) {
         return false;
     }
-    if (!reads_nothing(restore->options) &&
-        !restore_point_check(restore->point, loader_progress(restore->loader))) {
+    if (!reads_nothing(restore->options) && restore->source->check != NULL &&
+        !restore->source->check(restore->source->context, loader_progress(restore->loader))) {
         refuse(restore, "the snapshot cannot be read; nothing was written");
         return false;
     }
@@ -527,19 +527,21 @@ static bool run(struct restore *restore)
     }
     bool is_done = write_all(restore);
     if (!is_done || loader_failures_count(restore->loader) > 0) {
-        fprintf(stderr, "ringfort restore: the restore is incomplete; remove the cause, and run "
-                        "the same command again\n");
+        fprintf(stderr,
+                "ringfort %s: the restore is incomplete; remove the cause, and run "
+                "the same command again\n",
+                restore->options->subcommand);
     }
     return is_done;
 }
 
-bool restore_run(const struct restore_options *options, struct restore_point *point,
+bool restore_run(const struct restore_options *options, const struct restore_source *source,
                  struct restore_result *result)
 {
-    struct restore restore = {.options = options, .point = point, .result = result};
+    struct restore restore = {.options = options, .source = source, .result = result};
 
     *result = (struct restore_result){0};
-    restore.loader = loader_new(&(struct loader_options){.subcommand = "restore",
+    restore.loader = loader_new(&(struct loader_options){.subcommand = options->subcommand,
                                                          .host = options->host,
                                                          .port = options->port,
                                                          .client = &options->client,

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "cli/backup/key_writer.h"
-#include "cli/backup/restore_point.h"
+#include "cli/backup/restore_source.h"
 #include "cli/backup/restore_users.h"
 #include "client/redis_client.h"
 
@@ -16,7 +16,8 @@
 
 /* The strings are borrowed. */
 struct restore_options {
-    const char *host; /* Any member. */
+    const char *subcommand; /* Its name, for messages. */
+    const char *host;       /* Any member. */
     int port;
     struct redis_client_options client;
     /* EXISTING_UNUSED makes a whole restore. Otherwise only keys are restored by default. */
@@ -28,7 +29,7 @@ struct restore_options {
     enum restore_mode users, functions;
     bool applies_settings;       /* Otherwise those that differ are only shown. */
     bool is_plan;                /* Show what would happen, and change nothing. */
-    const struct layers *layers; /* Those of the backup. */
+    const struct layers *layers; /* Those of the backup, or NULL for another source. */
 };
 
 struct restore_result {
@@ -43,5 +44,5 @@ struct restore_result {
 };
 
 /* Check a snapshot, and restore it. Return false after printing an error or a refusal. */
-MUST_CHECK bool restore_run(const struct restore_options *options, struct restore_point *point,
-                            struct restore_result *result);
+MUST_CHECK bool restore_run(const struct restore_options *options,
+                            const struct restore_source *source, struct restore_result *result);

@@ -1,16 +1,15 @@
-/* cli/backup/restore_point.h - one snapshot of a backup.
+/* cli/backup/restore_point.h - one snapshot of a backup, in the format of any release.
  *
  * A function that fails prints the reason. */
 #pragma once
 
 #include "cli/backup/accident.h"
-#include "cli/backup/converter.h"
 #include "cli/backup/layers.h"
+#include "cli/backup/restore_source.h"
 #include "cli/backup/selection.h"
 
 #define RESTORE_POINT_LATEST INT64_MAX
 
-struct manifest;
 struct restore_point;
 
 /* Open the last snapshot at or before `at_ms`, which is in Unix ms or RESTORE_POINT_LATEST.
@@ -30,15 +29,12 @@ bool restore_point_is_unfinished(const struct restore_point *point);
 /* Apply accident_check to a restore point that is the latest. */
 MUST_CHECK bool restore_point_check_accident(struct restore_point *point,
                                              struct accident_scope scope);
-/* Return a text that no other snapshot has. */
-const char *restore_point_identity(const struct restore_point *point);
+/* Return the snapshot as the source of a restore. It is valid as long as `point`. */
+const struct restore_source *restore_point_source(const struct restore_point *point);
 /* Return the manifest of the snapshot. */
 const struct manifest *restore_point_manifest(const struct restore_point *point);
-/* Compare what the selected data needs with its checksums. If any of that data is lost, print what,
- * and the ways out. */
-MUST_CHECK bool restore_point_check(struct restore_point *point, struct progress *progress);
-/* Pass each value to the reader, and show the progress with `verb`. Fail at the end like
- * restore_point_check, or if the reader did. */
+/* Pass each value to the reader, and show the progress with `verb`. Fail if the reader did. If
+ * any of the selected data is lost, fail at the end, and print what and the ways out. */
 MUST_CHECK bool restore_point_read(struct restore_point *point, const char *verb,
                                    struct value_reader *reader);
 /* Return true if the last read has missed selected data, and then print what. */

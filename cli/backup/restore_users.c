@@ -4,6 +4,7 @@
 #include "base/escape.h"
 #include "base/hash.h"
 #include "base/map.h"
+#include "client/flags.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -19,6 +20,22 @@ struct users {
     struct arena arena;
     uint64_t written_count;
 };
+
+bool restore_parse_mode(const char *subcommand, const char *flag, const char *text,
+                        enum restore_mode *mode)
+{
+    static const char *const NAMES[] = {
+        [RESTORE_NONE] = "none", [RESTORE_MISSING] = "missing", [RESTORE_REPLACE] = "replace"};
+
+    for (unsigned i = RESTORE_NONE; text != NULL && i < ARRAY_COUNT(NAMES); i++) {
+        if (strcmp(text, NAMES[i]) == 0) {
+            *mode = i;
+            return true;
+        }
+    }
+    return text == NULL ||
+           flags_refuse(subcommand, "%s needs none, missing or replace, not '%s'", flag, text);
+}
 
 const char *restore_printable(struct bytes name, struct arena *arena)
 {
@@ -121,7 +138,9 @@ static const char *reason_to_skip(const struct users *users, struct bytes name, 
 
     if (bytes_equal(name, BYTES_LITERAL("default")) ||
         (options->own_name != NULL && bytes_equal(name, bytes_of(options->own_name)))) {
-        return "keeps its present rules; `ringfort backup --users` shows those of the backup";
+        return options->is_backup
+                   ? "keeps its present rules; `ringfort backup --users` shows those of the backup"
+                   : "keeps its present rules";
     }
     if (options->mode == RESTORE_REPLACE) {
         return NULL;

@@ -25,11 +25,16 @@ struct restore_users_options {
     bool is_same_cluster;      /* The snapshot is from this cluster, or may be. */
     const char *own_name;      /* The user that runs the restore, or NULL. */
     bool is_in_use;            /* By default, the users that the cluster lacks are only named. */
+    bool is_backup;            /* The users are from a backup, and not from a migration. */
     bool is_plan;              /* Nothing is written. */
 };
 
 /* Write the users, print what happens to each, and return how many were written. Failures are
  * reported through the loader. */
 uint64_t restore_users(struct loader *loader, const struct restore_users_options *options);
+/* Set `*mode` to the value of `flag`, unless `text` is NULL. Return false after printing an error.
+ */
+MUST_CHECK bool restore_parse_mode(const char *subcommand, const char *flag, const char *text,
+                                   enum restore_mode *mode);
 /* Return a copy of a name from a backup that is safe to print. */
 const char *restore_printable(struct bytes name, struct arena *arena);

@@ -26,12 +26,17 @@ static const char *key_of(struct bytes name)
     return NULL;
 }
 
+bool settings_has(struct bytes name)
+{
+    return key_of(name) != NULL;
+}
+
 void settings_put(const redisReply *reply, struct buf *out)
 {
     for (size_t i = 0; i + 1 < reply->elements; i += 2) {
         const struct bytes name = redis_reply_bytes(reply->element[i]);
         const struct bytes value = redis_reply_bytes(reply->element[i + 1]);
-        if (key_of(name) != NULL) {
+        if (settings_has(name)) {
             cluster_settings_set(out, name, &value);
         }
     }

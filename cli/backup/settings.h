@@ -10,6 +10,8 @@ struct loader;
 struct options;
 struct redisReply;
 
+/* Return true if `name` is one of those settings. */
+bool settings_has(struct bytes name);
 /* Append the entries in the reply of RF.CONFIG LIST to the list `out`. */
 void settings_put(const struct redisReply *reply, struct buf *out);
 /* Set `*target` to the cluster's settings, and to the defaults of all other options. Return false

@@ -1,4 +1,4 @@
-"""Checks that the files of release 1.0 are refused unchanged, and that directories which 2.0.0 has upgraded still work.
+"""Checks that nodes refuse the directories of release 1.0 unchanged, and that those which 2.0.0 has upgraded still work.
 
     python3 -m tests.upgrade.stores_of_1_0 RINGFORT
 
@@ -25,7 +25,7 @@ from tests.support.cases import main
 from tests.upgrade.finalize import check_logs, check_refused, start_all
 from tests.upgrade.stored_data import GOLDEN, call_all
 
-REMEDY = ("version 1.0", "First remove any maxmemory", "version 2.0.0")
+REMEDY = ("version 1.0", "`ringfort migrate`")
 COUNTERS = 40
 
 
@@ -74,13 +74,7 @@ def test_directories(cluster):
 def test_backup(cluster):
     backup, host = f"{cluster.directory}/backup", cluster.nodes[0].host
     before = contents(backup)
-    for words in (
-        ("restore", "-h", host, backup),
-        ("backup", "--verify", backup),
-        ("backup", "--list", backup),
-        ("export", "--from", backup, f"{cluster.directory}/export.rdb"),
-    ):
-        check_subcommand(cluster, 1, REMEDY, *words)
+    check_subcommand(cluster, 0, ["is intact"], "backup", "--verify", backup)
     check_subcommand(cluster, 1, ["a location of its own"], "backup", "-h", host, backup)
     check_unchanged(backup, before)
 
