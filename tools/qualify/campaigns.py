@@ -178,6 +178,14 @@ STEPS = [
         counts={"damaged disks": counted("damage_rounds")},
     ),
     Step(
+        "limits",
+        "Commands at their limits, beside many subscribers and monitors",
+        "./dev limits --minutes {minutes} --seed {seed}",
+        4,
+        own_files=("tests/limits/",),
+        counts={"cases": counted("limit_cases")},
+    ),
+    Step(
         "differ",
         "Random commands, compared with Redis and Valkey",
         "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}",

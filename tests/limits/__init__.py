@@ -1,0 +1,1 @@
+"""Each command at its limits."""
