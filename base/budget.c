@@ -17,7 +17,7 @@ static enum budget_answer decide(struct budget *budget, const struct budget_clai
     if (limit == 0) {
         return BUDGET_GRANTED;
     }
-    if (size > 12 * part) {
+    if (size > budget_claim_max(budget)) {
         return BUDGET_TOO_LARGE;
     }
     if (is_small(limit, size)) {
@@ -68,6 +68,11 @@ void budget_force(struct budget_claim *claim, uint64_t size)
         budget->peak = MAX(budget->peak, budget_used(budget));
     }
     claim->size = size;
+}
+
+uint64_t budget_claim_max(const struct budget *budget)
+{
+    return *budget->limit != 0 ? *budget->limit / 16 * 12 : UINT64_MAX;
 }
 
 bool budget_is_large(uint64_t size)

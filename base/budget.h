@@ -42,6 +42,8 @@ enum budget_answer {
 MUST_CHECK enum budget_answer budget_resize(struct budget_claim *claim, uint64_t size);
 /* Raise a claim to `size` bytes even beyond the limit, for memory that cannot be refused. */
 void budget_force(struct budget_claim *claim, uint64_t size);
+/* Return the size beyond which a claim is BUDGET_TOO_LARGE. */
+uint64_t budget_claim_max(const struct budget *budget);
 /* Return true if a claim of `size` bytes is too large for the part that is kept for small ones. */
 bool budget_is_large(uint64_t size);
 /* Reduce a claim to at most `size` bytes. */

@@ -43,14 +43,21 @@ void map_prefetch(const struct map *map, uint64_t key)
     }
 }
 
-static void map_grow(struct map *map)
+static bool map_has_room(const struct map *map, size_t more)
+{
+    return (map->count + more) * 4 <= map->capacity * 3;
+}
+
+void map_reserve(struct map *map, size_t more)
 {
     struct map old = *map;
 
-    if ((map->count + 1) * 4 <= map->capacity * 3) {
+    if (map_has_room(map, more)) {
         return;
     }
-    map->capacity = MAX((size_t)MAP_CAPACITY_MIN, old.capacity * 2);
+    do {
+        map->capacity = MAX((size_t)MAP_CAPACITY_MIN, map->capacity * 2);
+    } while (!map_has_room(map, more));
     map->slots = mem_alloc_zero(map->capacity, sizeof(map->slots[0]));
     MAP_FOR (i, &old) {
         map->slots[map_place(map, old.slots[i].key)] = old.slots[i];
@@ -61,7 +68,9 @@ static void map_grow(struct map *map)
 void *map_set(struct map *map, uint64_t key, void *value)
 {
     ASSERT(value != NULL);
-    map_grow(map);
+    if (!map_has_room(map, 1)) {
+        map_reserve(map, 1);
+    }
     struct map_slot *slot = &map->slots[map_place(map, key)];
     void *before = slot->value;
     map->count += before == NULL;

@@ -24,6 +24,8 @@ void map_release(struct map *map);
 void *map_get(const struct map *map, uint64_t key);
 /* Set `key` to `value`, which must not be NULL. Return the previous value, or NULL. */
 void *map_set(struct map *map, uint64_t key, void *value);
+/* Make room for `more` further keys at once, instead of doubling the table several times. */
+void map_reserve(struct map *map, size_t more);
 /* Remove `key`. Return its value, or NULL if the key was absent. */
 void *map_remove(struct map *map, uint64_t key);
 

@@ -4,14 +4,16 @@
 #include "base/refbuf.h"
 #include "base/time_units.h"
 
-enum { HELD_SIZE_MAX = 32 * 1024 * 1024, DELIVERED_PER_TURN = 1024 };
+enum { HELD_SIZE_MAX = 32 * 1024 * 1024, PASSED_OVER_PER_TURN = 1024 };
+enum { BEHIND_SIZE_MAX = 2 * HELD_SIZE_MAX }; /* With more, the queued messages are late. */
 
 struct held {
     struct list link;       /* In `held`. */
     struct list waiting;    /* In `ready`, or in the ring of the id that it waits for. */
     struct heap_item order; /* In `waiting` of the module, unless the message is ready. */
     uint64_t arrived_ns, size;
-    uint32_t next; /* The ids before this one in `message.order.follows` are not awaited. */
+    uint64_t first_turn; /* The `turns_count` of the module when the message became ready. */
+    uint32_t next;       /* The ids before this one in `message.order.follows` are not awaited. */
     struct callback waiter;
     struct publication message; /* Its arrays follow the struct. */
 };
@@ -45,6 +47,7 @@ static void advance(struct delivery *delivery, struct held *held)
         held->next++;
     }
     if (held->next == order->follows_count) {
+        held->first_turn = delivery->turns_count;
         list_push_back(&delivery->ready, &held->waiting);
         run_soon(delivery);
         return;
@@ -102,30 +105,45 @@ static void pass_over(struct delivery *delivery)
     note_delivered(delivery, id);
 }
 
+/* Deliver the ready messages. Return false if the step has become long before the last one. */
+static bool deliver_ready(struct delivery *delivery)
+{
+    for (bool is_first = true; !list_empty(&delivery->ready); is_first = false) {
+        if (!is_first && delivery->step_is_long(delivery->context)) {
+            delivery->is_behind = true;
+            delivery->turns_count++;
+            return false;
+        }
+        struct held *held = CONTAINER_OF(delivery->ready.next, struct held, waiting);
+        held->message.is_late |= delivery->turns_count - held->first_turn > PUBLICATION_TURNS_MAX ||
+                                 (delivery->is_behind && delivery->held_size > BEHIND_SIZE_MAX);
+        callback_run(&held->waiter, &held->message);
+        note_delivered(delivery, held->message.order.id);
+        held_free(delivery, held);
+    }
+    delivery->is_behind = false;
+    return true;
+}
+
 static void on_timer(void *context, struct timer *timer)
 {
     struct delivery *delivery = context;
     struct node_env *env = delivery->env;
 
-    for (unsigned left = DELIVERED_PER_TURN; left > 0 && !list_empty(&delivery->held); left--) {
+    for (unsigned left = PASSED_OVER_PER_TURN; left > 0 && deliver_ready(delivery); left--) {
+        if (list_empty(&delivery->held)) {
+            return;
+        }
         struct held *oldest = CONTAINER_OF(delivery->held.next, struct held, link);
         uint64_t until_ns = oldest->arrived_ns + PUBLICATION_WAIT_MS * NS_PER_MS;
-        if (!list_empty(&delivery->ready)) {
-            struct held *held = CONTAINER_OF(delivery->ready.next, struct held, waiting);
-            callback_run(&held->waiter, &held->message);
-            note_delivered(delivery, held->message.order.id);
-            held_free(delivery, held);
-        } else if ((until_ns <= env->now.ns && oldest->arrived_ns < delivery->received_ns) ||
-                   delivery->held_size > HELD_SIZE_MAX) {
-            pass_over(delivery);
-        } else {
+        if ((until_ns > env->now.ns || oldest->arrived_ns >= delivery->received_ns) &&
+            delivery->held_size <= HELD_SIZE_MAX) {
             timer_set(env->timers, timer, until_ns > env->now.ns ? until_ns : UINT64_MAX);
             return;
         }
+        pass_over(delivery);
     }
-    if (!list_empty(&delivery->held)) {
-        timer_set(env->timers, timer, env->now.ns + 1);
-    }
+    timer_set(env->timers, timer, env->now.ns + 1);
 }
 
 static struct bytes copy_to(uint8_t **at, struct bytes bytes)
@@ -169,7 +187,8 @@ bool delivery_admit(struct delivery *delivery, const struct publication *message
     while (next < order->follows_count && !is_awaited(delivery, order->follows[next])) {
         next++;
     }
-    if (next == order->follows_count) {
+    bool is_due = next == order->follows_count;
+    if (is_due && !delivery->is_behind && !delivery->step_is_long(delivery->context)) {
         note_delivered(delivery, order->id);
         return true;
     }
@@ -183,6 +202,10 @@ bool delivery_admit(struct delivery *delivery, const struct publication *message
     }
     delivery->held_size += held->size;
     advance(delivery, held);
+    if (is_due) { /* Its successors queue behind it. */
+        delivery->is_behind = true;
+        note_delivered(delivery, order->id);
+    }
     timer_set_by(delivery->env->timers, &delivery->timer,
                  node_env_after_ns(delivery->env,
                                    delivery->held_size > HELD_SIZE_MAX ? 0 : PUBLICATION_WAIT_MS));

@@ -568,18 +568,20 @@ struct published pubsub_bus_publish(struct pubsub_bus *bus, const struct publica
 
     ASSERT(own.kind == CHANNEL_NAME || own.kind == CHANNEL_SHARD);
     if (bus->members->count == 1) {
-        return published;
-    }
-    if (own.order.id == 0 && (own.order.follows_count > 0 || own.share != NULL)) {
-        own.order.id = keyspace_next_publication(bus->env->keyspace);
-    }
-    if (own.share != NULL) {
-        published.large_number = publish_large(bus, &own);
+        own.order = (struct publication_order){0};
     } else {
-        publish_small(bus, &own);
+        if (own.order.id == 0 && (own.order.follows_count > 0 || own.share != NULL)) {
+            own.order.id = keyspace_next_publication(bus->env->keyspace);
+        }
+        if (own.share != NULL) {
+            published.large_number = publish_large(bus, &own);
+        } else {
+            publish_small(bus, &own);
+        }
     }
     published.id = own.order.id;
     published.is_held = !admit(bus, &own);
+    published.is_behind = bus->delivery->is_behind;
     return published;
 }
 
@@ -650,6 +652,10 @@ static uint64_t published_until_ns(const struct pubsub_bus *bus)
 {
     uint64_t oldest_ns = keyspace_oldest_transaction_ns(bus->env->keyspace);
 
+    /* The transactions of those messages were in flight or in the future at the last tick. */
+    if (bus->events.has_unsent(bus->events.context)) {
+        return bus->published_ns;
+    }
     return MIN(oldest_ns, bus->env->now.ns);
 }
 
@@ -759,6 +765,20 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
 
 /* -- Receiving. */
 
+/* The payload of `result` is the number of bytes to acknowledge. */
+static void acknowledge(void *context, uint64_t connection_id, const void *result)
+{
+    const struct pubsub_bus *bus = context;
+    const struct publication *ack = result;
+    struct connection *connection = link_find(bus->links, connection_id);
+
+    if (connection != NULL && connection->state == CONNECTION_ESTABLISHED) {
+        link_send_control(bus->links, connection,
+                          (struct control){.type = WIRE_PUBLISH_ACK,
+                                           .publish_ack = {be64_at(ack->message.data)}});
+    }
+}
+
 void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
                            const struct control *control)
 {
@@ -769,9 +789,14 @@ void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection
     stream->received += window_size_of(body);
     if (stream->received - stream->received_acked >= ACK_SIZE) {
         stream->received_acked = stream->received;
-        link_send_control(
-            bus->links, connection,
-            (struct control){.type = WIRE_PUBLISH_ACK, .publish_ack = {stream->received}});
+        /* It queues like a message, so that a sender waits for a node that delivers slowly. */
+        uint8_t received[sizeof(uint64_t)];
+        const struct publication ack = {.message = {received, sizeof(received)}};
+        be64_set(received, stream->received);
+        if (delivery_admit(bus->delivery, &ack,
+                           (struct callback){acknowledge, bus, connection->id})) {
+            acknowledge(bus, connection->id, &ack);
+        }
     }
     struct publication publication = {.kind = body->kind,
                                       .channel = body->channel,
@@ -791,10 +816,13 @@ void pubsub_bus_on_lost(struct pubsub_bus *bus, struct connection *connection,
                         const struct control *control)
 {
     const struct control_publish_lost *lost = &control->publish_lost;
+    const struct publication notice = {
+        .kind = lost->kind, .channel = lost->channel, .is_lost = true};
 
     (void)connection;
-    on_due(bus, 0,
-           &(struct publication){.kind = lost->kind, .channel = lost->channel, .is_lost = true});
+    if (admit(bus, &notice)) {
+        on_due(bus, 0, &notice);
+    }
 }
 
 /* `last` is the chunk that has completed `large`. */

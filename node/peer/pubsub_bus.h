@@ -41,6 +41,8 @@ struct pubsub_bus_events {
     void (*deliver)(void *context, const struct publication *publication);
     /* The result of pubsub_bus_may_publish may have changed. */
     void (*resume)(void *context);
+    /* Return true if messages of ended transactions have yet to be published. */
+    bool (*has_unsent)(void *context);
 };
 
 /* The messages for which one member has no known subscriber. */

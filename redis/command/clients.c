@@ -34,7 +34,7 @@
 #include "redis/info/metrics.h"
 #include "redis/info/redis_sections.h"
 #include "redis/pubsub/keyspace_events.h"
-#include "redis/pubsub/pubsub.h"
+#include "redis/pubsub/outbox.h"
 #include "redis/script/scripts.h"
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
@@ -127,6 +127,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     lifecycle_init(clients);
     clients->pubsub = pubsub_new(clients);
     clients->sentinel_pubsub = pubsub_new(clients);
+    clients->outbox = outbox_new(clients);
     clients->sentinel = sentinel_new(clients);
     clients->routing = routing_new(clients);
     clients->tracking = tracking_new(clients);
@@ -160,6 +161,8 @@ void clients_free(struct clients *clients)
     LIST_FOR_SAFE (item, after, sessions_all(clients)) {
         lifecycle_detach(CONTAINER_OF(item, struct session, link));
     }
+    pubsub_sweep_all(clients->pubsub);
+    pubsub_sweep_all(clients->sentinel_pubsub);
     sessions_free_closed(clients);
 
     tracking_free(clients);
@@ -176,6 +179,7 @@ void clients_free(struct clients *clients)
     paged_reads_free(clients->paged_reads);
     map_release(&clients->ended_scripts);
     scripts_free(clients->scripts);
+    outbox_free(clients);
     operation_abandon_all(clients);
     symptoms_free(clients);
     calls_free(clients);
@@ -225,7 +229,7 @@ static void enter(void *context, struct now now)
 
     clients->event_number += clients->depth == 0;
     clients->depth++;
-    clients->now = now;
+    clients_set_now(clients, now);
     sample_rates(clients);
     activity_on_event(clients);
 }
@@ -465,6 +469,17 @@ void clients_on_published(struct clients *clients, struct now now,
     leave(clients);
 }
 
+bool clients_step_is_long(struct clients *clients, struct now now)
+{
+    clients_set_now(clients, now);
+    return clients_event_is_long(clients);
+}
+
+bool clients_have_unsent_messages(const struct clients *clients)
+{
+    return !outbox_is_empty(clients);
+}
+
 void clients_on_peers_writable(struct clients *clients, struct now now)
 {
     if (sessions_first(clients, SESSIONS_PUBLISHING) != NULL) {
@@ -503,7 +518,7 @@ void clients_on_stats(struct clients *clients, struct now now)
     scripts_tick(clients->scripts, now.ns);
     stored_code_refresh(clients);
     accounts_report(clients);
-    clients->now = now;
+    clients_set_now(clients, now);
     login_on_stats(clients);
     symptoms_sample(clients);
     activity_on_stats(clients);
@@ -523,7 +538,7 @@ bool clients_are_at_limit(const struct clients *clients)
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)
 {
     ASSERT(clients->depth == 0);
-    clients->now = now;
+    clients_set_now(clients, now);
     unsigned status = metrics_http_get(clients, path, out);
     arena_reset(&clients->arena);
     return status;
@@ -532,7 +547,7 @@ unsigned clients_page(struct clients *clients, struct now now, struct bytes path
 bool clients_is_ready(struct clients *clients, struct now now, struct buf *out)
 {
     ASSERT(clients->depth == 0);
-    clients->now = now;
+    clients_set_now(clients, now);
     const char *problem = alerts_why_not_ready(clients);
     buf_printf(out, "%s\n", problem == NULL ? "ready" : problem);
     arena_reset(&clients->arena);
@@ -542,7 +557,7 @@ bool clients_is_ready(struct clients *clients, struct now now, struct buf *out)
 bool clients_accept_traffic(struct clients *clients, struct now now)
 {
     ASSERT(clients->depth == 0);
-    clients->now = now;
+    clients_set_now(clients, now);
     const struct cluster_view *view = clients_view(clients);
     /* The instances of a host share a disk, and their common port must still answer the checks. */
     bool passes_on = view->ready && (view->members[view->self].is_withdrawn ||
@@ -559,7 +574,7 @@ void clients_on_suspect_wait(struct clients *clients)
 
 void clients_on_transit(struct clients *clients, struct now now)
 {
-    clients->now = now;
+    clients_set_now(clients, now);
     inflight_on_transit(clients);
     symptoms_on_progress(clients);
     schedule_turn(clients);
@@ -600,7 +615,7 @@ bool clients_are_idle(const struct clients *clients)
 {
     return admission_queued_count(clients) == 0 &&
            sessions_first(clients, SESSIONS_YIELDED) == NULL && calls_count(clients) == 0 &&
-           inflight_count(clients) == 0 && output_is_empty(clients);
+           inflight_count(clients) == 0 && outbox_is_empty(clients) && output_is_empty(clients);
 }
 
 bool clients_are_redirected(const struct clients *clients, uint64_t since_ns)

@@ -97,6 +97,10 @@ bool clients_have_passwords(const struct clients *clients);
 /* Deliver a message that was published on another node. */
 void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message);
+/* Return true if the work for clients, such as messages, must wait for a later step of the loop. */
+bool clients_step_is_long(struct clients *clients, struct now now);
+/* Return true if messages of committed transactions have yet to be passed to clients_io.publish. */
+bool clients_have_unsent_messages(const struct clients *clients);
 /* Retry the blocked publishers, because clients_io.may_publish may now return true. */
 void clients_on_peers_writable(struct clients *clients, struct now now);
 /* Publish the event of a key that has expired or was evicted (quorum_io.removed). */

@@ -2,7 +2,7 @@
 
 #include "redis/command/result.h"
 #include "redis/pubsub/keyspace_events.h"
-#include "redis/pubsub/pubsub.h"
+#include "redis/pubsub/outbox.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
@@ -80,12 +80,21 @@ void convergent_read(struct call *call, const struct op_result *result)
 
 /* ---- Writes ---- */
 
+static void on_published(struct call *call, struct bytes results, const struct publisher *publisher)
+{
+    struct reader in = reader_of(results);
+    struct program_result own;
+
+    (void)publisher;
+    (void)program_next_result(&in, &own);
+    result_reply(call, &own);
+}
+
 static void on_edited(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
     struct program_output output;
     struct program_result own;
-    struct buf copy;
 
     ASSERT(part == 0);
     outcome_record_write(call, result);
@@ -93,12 +102,8 @@ static void on_edited(struct call *call, uint32_t part, const struct op_result *
         call_finish(call);
         return;
     }
-    buf_init(&copy, CLIENTS_BUF_SIZE_MAX);
-    struct publisher publisher =
-        pubsub_begin(call->clients, call->session, (struct publication_order){0});
-    (void)result_publish(&publisher, output.body, &copy);
-    buf_release(&copy);
-    result_reply(call, &own);
+    outbox_publish(call->clients,
+                   &(struct outgoing){output.body, .call = call, .on_end = on_published});
 }
 
 enum run run_edit(struct invocation *in)

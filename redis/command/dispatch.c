@@ -18,7 +18,7 @@
 #include "redis/discovery/routing.h"
 #include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
-#include "redis/pubsub/pubsub.h"
+#include "redis/pubsub/outbox.h"
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
 #include "redis/session/hold.h"
@@ -312,6 +312,13 @@ enum session_block dispatch_wait_reason(struct invocation *in)
     }
     if (in->command->traits.access.publishes &&
         !pubsub_may_publish(session, in->argv[1].size + in->argv[2].size)) {
+        return BLOCK_PEERS;
+    }
+    /* The outbox would have to copy a large message. */
+    if (!outbox_is_empty(in->clients) &&
+        (in->command->traits.access.publishes
+             ? in->argv[2].size > PUBLICATION_LARGE_SIZE
+             : command_accesses_data(in->command) && outbox_is_full(in->clients))) {
         return BLOCK_PEERS;
     }
     /* A transaction's messages are known only after its commit, and cannot wait then. The session's

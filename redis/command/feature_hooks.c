@@ -21,7 +21,7 @@ static void on_reset(struct session *session)
 
 static void on_close(struct session *session)
 {
-    pubsub_unsubscribe_all(session);
+    pubsub_detach(session);
     routing_detach(session);
     tracking_detach(session);
 }

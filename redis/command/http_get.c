@@ -74,7 +74,8 @@ enum run http_get_run_transaction(struct invocation *in)
     if (!options_has_transactions(in->clients->options, call->database)) {
         return run_transaction(in); /* It replies with the error. */
     }
-    struct transact *transact = transact_new(in, BYTES_LITERAL(""));
+    transact_new(in, BYTES_LITERAL(""));
+    struct transact *transact = in->call->state;
     transact_add(transact, in, call->database);
     if (make_pttl(call, &pttl)) {
         transact_add(transact, &pttl, call->database);

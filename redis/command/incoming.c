@@ -59,7 +59,8 @@ static bool joins_subscription(const struct invocation *in)
         return false;
     }
     const struct command *command = command_find_called(&in->clients->index, in->argv, 1);
-    return command != NULL && command->traits.admission.subscriber;
+    return command != NULL && command->traits.admission.subscriber &&
+           !pubsub_is_long_change(in->session, command, in->argc);
 }
 
 static enum session_block refuse_connection(struct invocation *in, const char *error)

@@ -1,6 +1,7 @@
 #include "redis/command/multi.h"
 
 #include "base/time_units.h"
+#include "redis/acl/acl.h"
 #include "redis/command/admin/monitor.h"
 #include "redis/command/data/pubsub.h"
 #include "redis/command/dispatch.h"
@@ -11,7 +12,6 @@
 #include "redis/session/consistency.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
-#include "redis/session/lifecycle.h"
 #include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/pipeline.h"
@@ -25,7 +25,9 @@
 
 enum {
     SLICE_NS = 2 * NS_PER_MS, /* EXEC yields to the event loop after this time. */
-    AUDITED_MAX = 1024,       /* The audited commands of a transaction, which are logged at once. */
+    COMMAND_WORK = 16,
+    ARGUMENT_WORK = 4,
+    AUDITED_MAX = 1024, /* The audited commands of a transaction, which are logged at once. */
     STREAMED_SIZE_MAX = 64 * 1024, /* The replies of such a queue are collected in one event. */
 };
 
@@ -72,19 +74,15 @@ enum run run_unwatch(struct invocation *in)
 
 /* ---- The queue ---- */
 
-/* A position in the queue. */
 struct cursor {
-    size_t offset;
-    uint8_t database;     /* The database after the SELECTs up to the current command. */
-    uint8_t resp;         /* The protocol after the HELLOs up to the current command. */
-    struct invocation in; /* The current command. */
+    struct multi_position at; /* Behind the current command. */
+    struct invocation in;     /* The current command. */
 };
 
 static struct cursor cursor_of(const struct invocation *exec)
 {
     return (struct cursor){
-        .database = exec->session->database,
-        .resp = exec->session->resp,
+        .at = {.database = exec->session->database, .resp = exec->session->resp},
         .in = {.clients = exec->clients, .session = exec->session, .reply = exec->reply},
     };
 }
@@ -94,21 +92,35 @@ static bool cursor_next(struct cursor *cursor)
     struct invocation *in = &cursor->in;
     const struct multi_queue *multi = in->session->multi;
 
-    if (cursor->offset == multi->commands.size) {
+    if (cursor->at.offset == multi->commands.size) {
         return false;
     }
-    in->argv = multi_queue_read(multi, &cursor->offset, &in->clients->arena, &in->argc);
+    in->argv = multi_queue_read(multi, &cursor->at.offset, &in->clients->arena, &in->argc);
     in->command = command_find_called(&in->clients->index, in->argv, in->argc);
+    clients_charge(in->clients, COMMAND_WORK + (uint64_t)ARGUMENT_WORK * in->argc, 0);
     if (in->command->in_multi == IN_MULTI_SELECT) {
-        (void)connection_parse_database(
-            NULL, in->argv[1], in->session->listener_mode == LISTENER_CLUSTER, &cursor->database);
+        (void)connection_parse_database(NULL, in->argv[1],
+                                        in->session->listener_mode == LISTENER_CLUSTER,
+                                        &cursor->at.database);
     }
     int64_t resp;
     if (in->command->in_multi == IN_MULTI_HELLO && bytes_to_i64(invocation_arg(in, 1), &resp) &&
         (resp == 2 || resp == 3)) {
-        cursor->resp = (uint8_t)resp;
+        cursor->at.resp = (uint8_t)resp;
     }
     return true;
+}
+
+static void note_slot(struct multi_queue *multi, const struct invocation *in)
+{
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+
+    if (keys.count > 0) {
+        uint16_t slot = slot_of(in->argv[command_key_index(&keys, 0)]);
+        multi->has_several_slots |= multi->has_slot && slot != multi->slot;
+        multi->has_slot = true;
+        multi->slot = slot;
+    }
 }
 
 void multi_add(struct invocation *in)
@@ -132,6 +144,9 @@ void multi_add(struct invocation *in)
         multi->failed = true;
         reply_error(&in->reply, "ERR the transaction is larger than max-request-bytes");
     } else {
+        if (in->session->listener_mode == LISTENER_CLUSTER && !multi->failed) {
+            note_slot(multi, in);
+        }
         in->command = NULL; /* The command must not count as rejected. */
         reply_simple(&in->reply, "QUEUED");
     }
@@ -162,93 +177,103 @@ enum session_block multi_abort(struct invocation *in)
     return dispatch_reply(in);
 }
 
-/* What EXEC has learned about its queue. */
-struct survey {
-    uint32_t data_count;          /* The commands that access data. */
-    struct invocation waiter;     /* The command that decides whether EXEC must wait. */
-    const struct command *misfit; /* A data command that cannot be part of a transaction. */
-    uint8_t misfit_database;
-    bool needs_transaction; /* The last data command needs a transaction even if it is the only one.
-                             */
-};
-
-/* Return false with an error in exec->reply if the queue has keys of several slots in cluster mode.
- * As in Redis, this error precedes all others. */
-static bool check_slots(struct invocation *exec)
+/* Check a queued command again, because permissions and the node's state may have changed. It
+ * begins at survey->end. Return false with an error in its reply. */
+static bool survey_command(struct cursor *cursor, struct multi_survey *survey)
 {
-    struct cursor cursor = cursor_of(exec);
-    int first = -1;
+    struct invocation *in = &cursor->in;
 
-    while (exec->session->listener_mode == LISTENER_CLUSTER && cursor_next(&cursor)) {
-        const struct invocation *in = &cursor.in;
-        struct command_keys keys = command_keys(in->command, in->argv, in->argc);
-        if (keys.count == 0) {
-            continue;
-        }
-        int slot = (int)slot_of(in->argv[command_key_index(&keys, 0)]);
-        if (first >= 0 && slot != first) {
-            reply_error(&exec->reply, "CROSSSLOT Keys in request don't hash to the same slot");
-            return false;
-        }
-        first = slot;
+    if (!dispatch_check(in)) {
+        return false;
+    }
+    if (audit_covers(in->clients, in->command) && ++survey->audited_count > AUDITED_MAX) {
+        reply_error_printf(&in->reply, "ERR a transaction takes at most %d commands such as '%s'",
+                           AUDITED_MAX, in->command->name);
+        return false;
+    }
+    if (cursor->at.resp != in->session->resp) { /* A program has one protocol. */
+        reply_error_printf(&in->reply, "ERR '%s' cannot follow a HELLO that changes the protocol",
+                           in->command->name);
+        return false;
+    }
+    if (!command_accesses_data(in->command)) {
+        return true;
+    }
+    if (survey->data_count++ == 0 ||
+        (in->command->traits.access.writes && !command_adds_data(survey->waiter))) {
+        survey->waiter = in->command;
+        survey->waiter_offset = survey->end.offset;
+    }
+    bool has_transactions = options_has_transactions(in->clients->options, cursor->at.database);
+    /* A flush by itself is ordered with transactions, and has no limit on its keys. */
+    survey->needs_transaction = in->command->path != PATH_HANDLER ||
+                                (!in->command->traits.access.writes && has_transactions);
+    if (!command_fits_transaction(in->command) ||
+        (!has_transactions && command_keys(in->command, in->argv, in->argc).count > 0)) {
+        survey->misfit = in->command;
+        survey->misfit_database = cursor->at.database;
     }
     return true;
 }
 
-/* Check the queued commands again, because permissions and the node's state may have changed.
- * Return false with an error in exec->reply. */
-static bool survey_queue(const struct invocation *exec, struct survey *survey)
+static bool has_more(const struct cursor *cursor)
 {
-    struct cursor cursor = cursor_of(exec);
-    uint32_t audited_count = 0;
+    return cursor->at.offset < cursor->in.session->multi->commands.size;
+}
 
-    *survey = (struct survey){.waiter = *exec};
-    while (cursor_next(&cursor)) {
-        struct invocation *in = &cursor.in;
-        if (!is_in_program(in->command)) {
-            continue;
+/* Return true if a walk over the queue must go on in a later step. Reading the clock for each
+ * command is only worth its cost if that command is matched against the rules of its user. */
+static bool must_yield(const struct cursor *cursor)
+{
+    const struct session *session = cursor->in.session;
+
+    return has_more(cursor) &&
+           (session->multi->commands.size >= STREAMED_SIZE_MAX || !session->user->unrestricted ||
+            session->multi->requests.count > 0) &&
+           clients_event_is_long(session->clients);
+}
+
+enum survey_result { SURVEY_PASSED, SURVEY_FAILED, SURVEY_YIELDED };
+
+/* Check the queue, or its next slice. After SURVEY_PASSED, `waiter` is the checked command that
+ * decides whether EXEC must wait. After SURVEY_FAILED, exec->reply has an error. */
+static enum survey_result survey_queue(const struct invocation *exec, struct invocation *waiter)
+{
+    struct multi_survey *survey = &exec->session->multi->survey;
+    struct cursor cursor = cursor_of(exec);
+    uint64_t rules = session_hash_rules(exec->session);
+
+    if (!survey->has_yielded || survey->rules != rules) {
+        *survey = (struct multi_survey){.end = cursor.at, .rules = rules};
+    }
+    *waiter = *exec;
+    for (cursor.at = survey->end; cursor_next(&cursor);) {
+        if (is_in_program(cursor.in.command) && !survey_command(&cursor, survey)) {
+            return SURVEY_FAILED;
         }
-        if (!dispatch_check(in)) {
-            return false;
+        if (survey->data_count > 0 && survey->waiter_offset == survey->end.offset) {
+            *waiter = cursor.in;
         }
-        if (audit_covers(in->clients, in->command) && ++audited_count > AUDITED_MAX) {
-            reply_error_printf(&in->reply,
-                               "ERR a transaction takes at most %d commands such as '%s'",
-                               AUDITED_MAX, in->command->name);
-            return false;
-        }
-        if (cursor.resp != exec->session->resp) { /* A program has one protocol. */
-            reply_error_printf(&in->reply,
-                               "ERR '%s' cannot follow a HELLO that changes the protocol",
-                               in->command->name);
-            return false;
-        }
-        if (!command_accesses_data(in->command)) {
-            continue;
-        }
-        if (survey->data_count++ == 0 ||
-            (in->command->traits.access.writes && !command_adds_data(survey->waiter.command))) {
-            survey->waiter = *in;
-        }
-        /* A flush by itself is ordered with transactions, and has no limit on its keys. */
-        survey->needs_transaction =
-            in->command->path != PATH_HANDLER ||
-            (!in->command->traits.access.writes &&
-             options_has_transactions(in->clients->options, cursor.database));
-        if (!command_fits_transaction(in->command) ||
-            (!options_has_transactions(in->clients->options, cursor.database) &&
-             command_keys(in->command, in->argv, in->argc).count > 0)) {
-            survey->misfit = in->command;
-            survey->misfit_database = cursor.database;
+        survey->end = cursor.at;
+        if (must_yield(&cursor)) {
+            survey->has_yielded = true;
+            return SURVEY_YIELDED;
         }
     }
-    return true;
+    if (!survey->has_yielded || survey->data_count == 0) {
+        return SURVEY_PASSED;
+    }
+    cursor.at.offset = survey->waiter_offset; /* The node's state may have changed meanwhile. */
+    (void)cursor_next(&cursor);
+    *waiter = cursor.in;
+    return dispatch_check(waiter) ? SURVEY_PASSED : SURVEY_FAILED;
 }
 
 /* Decide whether EXEC needs a transaction. Return false with an error in in->reply if it needs one
  * that is not possible. */
-static bool plan(struct invocation *in, struct survey *survey, bool *is_atomic)
+static bool plan(struct invocation *in, struct invocation *waiter, bool *is_atomic)
 {
+    const struct multi_survey *survey = &in->session->multi->survey;
     bool is_required = survey->data_count > 1 || in->session->watches.keys.size > 0 ||
                        in->consistency.token.size > 0;
 
@@ -258,7 +283,7 @@ static bool plan(struct invocation *in, struct survey *survey, bool *is_atomic)
         return true;
     }
     /* The checks of data commands cover the state of the node, but there may be none. */
-    if (survey->data_count == 0 && !hold_admits_data(&survey->waiter)) {
+    if (survey->data_count == 0 && !hold_admits_data(waiter)) {
         return false;
     }
     if (survey->misfit != NULL && !command_fits_transaction(survey->misfit)) {
@@ -297,6 +322,20 @@ static enum session_block execute_queued(struct session *session, const struct b
     return dispatch_check(&in) ? dispatch_run(&in, argv, argc) : dispatch_reply(&in);
 }
 
+/* The remaining commands still run, because those of the transaction have taken effect. */
+static void limit_replies(const struct session *session)
+{
+    enum { HEADER_SIZE_MAX = 16 };
+    struct multi_queue *multi = session->multi;
+
+    multi->is_too_large |= HEADER_SIZE_MAX + multi->replies.size + multi->shared_replies.size >
+                           session->clients->options->client_output_max_bytes;
+    if (multi->is_too_large) {
+        buf_release(&multi->replies);
+        splices_release(&multi->shared_replies);
+    }
+}
+
 /* Collect the remaining replies one at a time. Return why the session must wait, if it must. */
 static enum session_block collect_replies(const struct invocation *exec)
 {
@@ -306,9 +345,9 @@ static enum session_block collect_replies(const struct invocation *exec)
     struct cursor cursor = cursor_of(exec);
     uint64_t yield_ns = clients->clock_ns + SLICE_NS;
 
-    cursor.offset = multi->next;
+    cursor.at.offset = multi->next;
     while (session->calls.count == 0 && !multi->aborted && cursor_next(&cursor)) {
-        session->input.request_size = cursor.offset - multi->next; /* For admission. */
+        session->input.request_size = cursor.at.offset - multi->next; /* For admission. */
         enum session_block block = BLOCK_NONE;
         if (multi->is_atomic && is_in_program(cursor.in.command)) {
             replay(&cursor.in);
@@ -318,12 +357,8 @@ static enum session_block collect_replies(const struct invocation *exec)
         if (block != BLOCK_NONE || session->closed) {
             return block;
         }
-        multi->next = cursor.offset;
-        if (multi->replies.size > clients->options->client_output_max_bytes) {
-            clients->stats.evicted++;
-            lifecycle_close(session);
-            return BLOCK_NONE;
-        }
+        multi->next = cursor.at.offset;
+        limit_replies(session);
         if (clients->clock_ns > yield_ns && !session->closing) {
             return BLOCK_FULL;
         }
@@ -350,7 +385,10 @@ enum session_block multi_continue_exec(struct invocation *in)
     dispatch_announce(in);
     bool has_subscribed = pubsub_hold_exec(in->call);
     struct reply reply = call_reply(in->call);
-    if (!multi->aborted) {
+    limit_replies(session);
+    if (multi->is_too_large) {
+        call_reply_too_large(&reply, true /* has_written */);
+    } else if (!multi->aborted) {
         reply_array(&reply, multi->count);
     }
     call_reply_spliced(in->call, buf_bytes(&multi->replies), &multi->shared_replies);
@@ -384,26 +422,52 @@ static void on_committed(struct call *call, const struct bytes *results)
     call_finish(call);
 }
 
-/* Return the transaction of the queue, as the state of in->call. */
-static struct transact *build(struct invocation *in, const struct consistency_options *consistency,
+/* Make the state of in->call a transaction that has none of the queued commands yet. */
+static void begin_transaction(struct invocation *in, const struct consistency_options *consistency,
                               bool adds_data)
 {
-    struct cursor cursor = cursor_of(in);
-
+    in->session->multi->built = cursor_of(in).at;
     in->call->consistency = *consistency;
     call_count_wait(in->call);
     if (adds_data) {
         maxmemory_on_start(in->call);
     }
     call_trace_attach(in->call, call_trace_begin(in, in->call->timing.queued_us));
-    struct transact *transact = transact_new(in, buf_bytes(&in->session->watches.keys));
-    for (uint32_t index = 0; cursor_next(&cursor);) {
+    transact_new(in, buf_bytes(&in->session->watches.keys));
+}
+
+/* Add the next commands to the transaction of `call`. Return false if some remain. */
+static bool add_commands(struct call *call, bool may_yield)
+{
+    struct session *session = call->session;
+    struct multi_queue *multi = session->multi;
+    struct cursor cursor = {multi->built, {.clients = call->clients, .session = session}};
+
+    session->input.request_size = multi->commands.size + multi->requests.size;
+    while (cursor_next(&cursor)) {
         if (is_in_program(cursor.in.command)) {
-            audit_begin_queued(in->call, &cursor.in, cursor.database, index++);
-            transact_add(transact, &cursor.in, cursor.database);
+            audit_begin_queued(call, &cursor.in, cursor.at.database, multi->built_count++);
+            transact_add(call->state, &cursor.in, cursor.at.database);
+        }
+        if (may_yield && must_yield(&cursor)) {
+            break;
         }
     }
-    return transact;
+    multi->built = cursor.at;
+    session->input.request_size = 0;
+    return !has_more(&cursor);
+}
+
+/* The queue ends with its connection, so an incomplete transaction is then dropped. */
+static void build(struct call *call)
+{
+    if (call->session == NULL) {
+        on_committed(call, NULL);
+    } else if (add_commands(call, true /* may_yield */)) {
+        transact_start(call->state, on_committed);
+    } else {
+        call_yield(call, build);
+    }
 }
 
 /* ---- EXEC in the stream ---- */
@@ -419,7 +483,7 @@ static bool fits_stream(const struct cursor *cursor)
     return command->apply == apply_ping || command->apply == apply_echo ||
            command->apply == apply_time ||
            (command->in_multi == IN_MULTI_SELECT &&
-            cursor->database == cursor->in.session->database);
+            cursor->at.database == cursor->in.session->database);
 }
 
 /* Return true if EXEC may be a transaction of the session's stream. Outside a pipeline it gains
@@ -516,10 +580,11 @@ static void stream(struct invocation *in, const struct consistency_options *cons
     in->call->path = PATH_TRANSACTION;
     key_order_enter(in->call, ORDER_STREAM);
     dispatch_announce(in);
-    struct transact *transact = build(in, consistency, adds_data);
+    begin_transaction(in, consistency, adds_data);
+    (void)add_commands(in->call, false /* may_yield */);
     buf_put_bytes(&in->call->args, buf_bytes(&session->multi->commands));
     multi_queue_end(session);
-    transact_start(transact, on_streamed_end);
+    transact_start(in->call->state, on_streamed_end);
 }
 
 /* ---- EXEC: the start ---- */
@@ -529,7 +594,7 @@ bool multi_may_refuse(const struct invocation *in)
     struct cursor cursor = cursor_of(in);
     bool has_data = false;
 
-    if (in->session->multi->failed) {
+    if (in->session->multi->failed || in->session->multi->survey.has_yielded) {
         return false;
     }
     while (cursor_next(&cursor)) {
@@ -547,13 +612,14 @@ enum session_block multi_begin_exec(struct invocation *in)
     struct session *session = in->session;
     struct multi_queue *multi = session->multi;
     struct consistency_options consistency;
-    struct survey survey;
+    struct invocation waiter;
     bool is_streamed = may_stream(in);
 
     if (!is_streamed && session->calls.count > 0) {
         return BLOCK_IDLE;
     }
-    if (!check_slots(in)) {
+    if (multi->has_several_slots) { /* As in Redis, this error precedes all others. */
+        reply_error(&in->reply, "CROSSSLOT Keys in request don't hash to the same slot");
         return multi_abort(in);
     }
     /* A client that has pipelined a WATCH which failed must not get an unguarded write. */
@@ -561,26 +627,27 @@ enum session_block multi_begin_exec(struct invocation *in)
         reply_error(&in->reply, ABORTED " previous errors.");
         return multi_abort(in);
     }
-    bool is_valid = survey_queue(in, &survey) && plan(in, &survey, &multi->is_atomic) &&
+    enum survey_result surveyed = survey_queue(in, &waiter);
+    bool is_valid = surveyed == SURVEY_PASSED && plan(in, &waiter, &multi->is_atomic) &&
                     consistency_resolve(session, &in->consistency, &consistency, &in->reply);
     session->last_command = in->command;
     if (!is_valid) {
-        return multi_abort(in);
+        return surveyed == SURVEY_YIELDED ? BLOCK_FULL : multi_abort(in);
     }
     /* A queue without data needs no transaction, but as one it does not interrupt the stream. */
-    multi->is_atomic |= is_streamed && survey.data_count == 0 && key_order_delays_message(session);
+    multi->is_atomic |=
+        is_streamed && multi->survey.data_count == 0 && key_order_delays_message(session);
     session->input.request_size = multi->commands.size + multi->requests.size; /* For admission. */
-    survey.waiter.exclusive = !is_streamed || !multi->is_atomic;
-    survey.waiter.order = ORDER_STREAM;
-    enum session_block block = multi->is_atomic || survey.waiter.must_hold
-                                   ? dispatch_wait_reason(&survey.waiter)
-                               : session->calls.count > 0 ? BLOCK_IDLE
-                                                          : BLOCK_NONE;
+    waiter.exclusive = !is_streamed || !multi->is_atomic;
+    waiter.order = ORDER_STREAM;
+    enum session_block block = multi->is_atomic || waiter.must_hold ? dispatch_wait_reason(&waiter)
+                               : session->calls.count > 0           ? BLOCK_IDLE
+                                                                    : BLOCK_NONE;
     if (block != BLOCK_NONE) {
         return block;
     }
-    bool adds_data = command_adds_data(survey.waiter.command);
-    if (!survey.waiter.exclusive) {
+    bool adds_data = command_adds_data(waiter.command);
+    if (!waiter.exclusive) {
         stream(in, &consistency, adds_data);
         return BLOCK_NONE;
     }
@@ -591,7 +658,8 @@ enum session_block multi_begin_exec(struct invocation *in)
     multi->timing = call_timing_start(session, session->input.arrived_ns);
     if (multi->is_atomic) {
         in->call = call_new(session, in->command);
-        transact_start(build(in, &consistency, adds_data), on_committed);
+        begin_transaction(in, &consistency, adds_data);
+        build(in->call);
     }
     return multi_continue_exec(in);
 }

@@ -116,7 +116,7 @@ enum run run_mget(struct invocation *in)
 static void reply_to_lcs(struct call *call)
 {
     if (clients_event_is_long(call->clients) && !hold_is_draining(call->clients)) {
-        call_sleep(call, call->clients->now.ns + 1, reply_to_lcs);
+        call_yield(call, reply_to_lcs);
         return;
     }
     const struct fanout *fanout = call->state;

@@ -232,6 +232,9 @@ struct publication {
     /* The message itself was dropped on its way, so its subscribers must be disconnected. With
      * CHANNEL_PATTERN, that applies to the subscribers of all channels. */
     bool is_lost;
+    /* The message is far behind in a queue. Subscribers that would make it expensive are
+     * disconnected instead, so that the queue gets shorter. */
+    bool is_late;
 };
 
 /* What has become of a message that this node has published. */
@@ -239,6 +242,7 @@ struct published {
     uint64_t id;           /* By which a later message can follow it; 0 if none can overtake it. */
     uint64_t large_number; /* Of a large message, which stays in flight for some time; or 0. */
     bool is_held;          /* This node's subscribers get it later, like a message of a peer. */
+    bool is_behind;        /* Messages are waiting because this node has no time to deliver them. */
 };
 
 struct member_set {
@@ -295,6 +299,8 @@ struct barrier_request {
 
 /* A publication is large if its channel and message together exceed this many bytes. */
 enum { PUBLICATION_LARGE_SIZE = 256 * 1024 };
+/* A publication is late once its queue has used so many full steps of the loop ahead of it. */
+enum { PUBLICATION_TURNS_MAX = 512 };
 
 /* The status of a membership change. */
 struct change_result {

@@ -1,10 +1,9 @@
 #include "redis/pubsub/keyspace_events.h"
 
-#include "redis/pubsub/pubsub.h"
+#include "redis/pubsub/outbox.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/call.h"
 
-#include <stdio.h>
 #include <string.h>
 
 /* The parts of an operation that determine its events. */
@@ -23,22 +22,6 @@ static uint32_t enabled_classes(const struct clients *clients)
     return clients->options->notify_events;
 }
 
-static void publish_message(struct publisher *publisher, const char *space, uint8_t database,
-                            struct bytes subject, struct bytes message)
-{
-    enum { PREFIX_SIZE = 24 };
-    char *channel = arena_alloc(&publisher->clients->arena, PREFIX_SIZE + subject.size);
-    size_t size = (size_t)snprintf(channel, PREFIX_SIZE, "__%s@%u__:", space, database);
-
-    if (subject.size > 0) {
-        memcpy(channel + size, subject.data, subject.size);
-    }
-    pubsub_add(publisher,
-               &(struct publication){.kind = CHANNEL_NAME,
-                                     .channel = {(const uint8_t *)channel, size + subject.size},
-                                     .message = message});
-}
-
 uint32_t keyspace_events_enabled(const struct clients *clients)
 {
     uint32_t enabled = enabled_classes(clients);
@@ -53,26 +36,17 @@ bool keyspace_events_need_order(const struct clients *clients)
            clients->io.orders_messages(clients->io.context);
 }
 
-void keyspace_events_publish(struct publisher *publisher, uint32_t class, struct bytes name,
-                             uint8_t database, struct bytes key)
-{
-    uint32_t enabled = enabled_classes(publisher->clients);
-
-    if ((enabled & class) != 0 && (enabled & NOTIFY_KEYSPACE) != 0) {
-        publish_message(publisher, "keyspace", database, key, name);
-    }
-    if ((enabled & class) != 0 && (enabled & NOTIFY_KEYEVENT) != 0) {
-        publish_message(publisher, "keyevent", database, name, key);
-    }
-}
-
 static void publish(struct clients *clients, enum notify_class class, const char *name,
                     uint8_t database, struct bytes key)
 {
-    struct publisher publisher = pubsub_begin(clients, NULL, (struct publication_order){0});
-
-    keyspace_events_publish(&publisher, class, bytes_of(name), database, key);
-    pubsub_end(&publisher);
+    if ((keyspace_events_enabled(clients) & class) != 0) {
+        outbox_publish_effect(clients, (struct outgoing){.call = NULL},
+                              &(struct side_effect){.kind = EFFECT_EVENT,
+                                                    .tag = database,
+                                                    .number = class,
+                                                    .first = bytes_of(name),
+                                                    .second = key});
+    }
 }
 
 /* A command without key arguments, such as FLUSHALL, publishes nothing. */

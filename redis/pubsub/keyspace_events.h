@@ -10,10 +10,6 @@
 
 /* Return the enum notify_class bits that are enabled, or 0 if no event is published. */
 uint32_t keyspace_events_enabled(const struct clients *clients);
-/* If `class` is enabled, publish `name`, of at most 32 bytes, on __keyspace@<db>__:<key>, and the
- * key on __keyevent@<db>__:<name>. `name` and `key` are borrowed until pubsub_end. */
-void keyspace_events_publish(struct publisher *publisher, uint32_t class, struct bytes name,
-                             uint8_t database, struct bytes key);
 /* Return true if a plain SET would publish an event that somebody may receive. It must then be a
  * transaction, because only those have an order. */
 bool keyspace_events_need_order(const struct clients *clients);

@@ -10,7 +10,11 @@
 
 #include <string.h>
 
-enum { MESSAGE_SLACK = 256 }; /* The framing of a message. */
+enum { MESSAGE_SLACK = 256 };          /* The framing of a message. */
+enum { COPIED_SIZE_MAX = 256 * 1024 }; /* Of one message, for all subscribers of a topic. */
+
+/* For clients_charge. A step of glob_match counts like a byte. */
+enum { MESSAGE_WORK = 16, DELIVERY_WORK = 16, LATE_WORK_MAX = 512 };
 
 /* Each user's budgets for patterns, in steps of glob_match. */
 enum {
@@ -40,11 +44,15 @@ static void free_budgets(struct pubsub *pubsub)
     map_init(&pubsub->budgets);
 }
 
+static void on_sweep(void *context, struct timer *timer);
+
 struct pubsub *pubsub_new(struct clients *clients)
 {
     struct pubsub *pubsub = mem_alloc_zero(1, sizeof(*pubsub));
 
     pubsub->seed = hash_seeded(BYTES_LITERAL("pubsub"), clients->seed);
+    list_init(&pubsub->closed);
+    pubsub->sweep = (struct timer){.fire = on_sweep, .context = pubsub};
     map_init(&pubsub->topics);
     map_init(&pubsub->subscriptions);
     map_init(&pubsub->budgets);
@@ -282,6 +290,52 @@ void pubsub_unsubscribe_all(struct session *session)
     }
 }
 
+/* Remove subscriptions of a closed session until the step is long. Return true if none remains. */
+static bool sweep_session(struct session *session)
+{
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        LIST_FOR_SAFE (item, after, &session->subscriptions.lists[i]) {
+            subscription_free(CONTAINER_OF(item, struct subscription, session_link));
+            clients_charge(session->clients, PUBSUB_CHANGE_WORK, 0);
+            if (pubsub_is_subscriber(session) && clients_event_is_long(session->clients)) {
+                timer_set_by(session->clients->timers, &pubsub_of(session)->sweep,
+                             session->clients->now.ns + 1);
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+static void on_sweep(void *context, struct timer *timer)
+{
+    struct pubsub *pubsub = context;
+
+    (void)timer;
+    LIST_FOR_SAFE (item, after, &pubsub->closed) {
+        if (!sweep_session(CONTAINER_OF(item, struct session, subscriptions.closed_link))) {
+            return;
+        }
+        list_remove(item);
+    }
+}
+
+void pubsub_sweep_all(struct pubsub *pubsub)
+{
+    LIST_FOR_SAFE (item, after, &pubsub->closed) {
+        pubsub_unsubscribe_all(CONTAINER_OF(item, struct session, subscriptions.closed_link));
+        list_remove(item);
+    }
+}
+
+void pubsub_detach(struct session *session)
+{
+    if (!sweep_session(session)) {
+        list_init(&session->subscriptions.closed_link);
+        list_push_back(&pubsub_of(session)->closed, &session->subscriptions.closed_link);
+    }
+}
+
 /* ---- Messages ---- */
 
 /* A message in wire format. RESP2 and RESP3 differ only in the first byte. */
@@ -310,26 +364,14 @@ static void evict_subscribers(const struct topic *topic)
     }
 }
 
-static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
-                           const struct publication *publication)
+static void encode(struct buf *out, const struct topic *topic,
+                   const struct publication *publication)
 {
-    if (publication->is_lost) {
-        evict_subscribers(topic);
-        return 0;
-    }
-    size_t size = publication->message.size;
     bool is_pattern = topic->kind == CHANNEL_PATTERN;
-    struct encoded_message encoded = {.clients = clients};
-    struct reply reply = {.buf = &encoded.buf, .resp = 2};
-    struct bytes key;
-    bool names_key = topic->kind != CHANNEL_SHARD &&
-                     channels_find_key(publication->channel, publication->message, &key);
-    uint32_t databases = names_key ? channels_databases(publication->channel) : 0;
-    const struct session *checked = NULL;
-    bool is_allowed = true;
-    uint32_t count = 0;
+    struct reply reply = {.buf = out, .resp = 2};
 
-    buf_init(&encoded.buf, topic->size + publication->channel.size + size + MESSAGE_SLACK);
+    buf_init(out,
+             topic->size + publication->channel.size + publication->message.size + MESSAGE_SLACK);
     reply_array(&reply, is_pattern ? 4 : 3);
     reply_bulk_text(&reply, is_pattern                     ? "pmessage"
                             : topic->kind == CHANNEL_SHARD ? "smessage"
@@ -340,16 +382,61 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     reply_bulk(&reply, publication->channel);
     if (publication->share == NULL) {
         reply_bulk(&reply, publication->message);
-        size = 0;
     } else {
-        buf_printf(&encoded.buf, "$%zu\r\n", size);
+        buf_printf(out, "$%zu\r\n", publication->message.size);
+    }
+}
+
+/* Return a message whose shared payload is all of `encoded` between its first byte and its last
+ * CRLF, so that it is not copied for each subscriber. The caller releases its `share`. */
+static struct publication share_encoded(struct buf *encoded)
+{
+    struct refbuf *share = refbuf_from_buf(encoded);
+
+    buf_put_u8(encoded, share->buf.data[0]);
+    return (struct publication){
+        .message = {share->buf.data + 1, share->buf.size - 1 - strlen("\r\n")}, .share = share};
+}
+
+/* Return true if a late message must not take `work` more than it has taken already. */
+static bool is_too_late(const struct clients *clients, const struct publication *publication,
+                        uint64_t work)
+{
+    return publication->is_late &&
+           clients->work + work > clients->pubsub->begun_work + LATE_WORK_MAX;
+}
+
+static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
+                           const struct publication *publication)
+{
+    if (publication->is_lost ||
+        is_too_late(clients, publication, (uint64_t)topic->count * DELIVERY_WORK)) {
+        clients_charge(clients, topic->count, 0);
+        evict_subscribers(topic);
+        return 0;
+    }
+    struct publication shared = {.share = NULL};
+    struct encoded_message encoded = {.clients = clients};
+    struct bytes key;
+    bool names_key = topic->kind != CHANNEL_SHARD &&
+                     channels_find_key(publication->channel, publication->message, &key);
+    uint32_t databases = names_key ? channels_databases(publication->channel) : 0;
+    const struct session *checked = NULL;
+    bool is_allowed = true;
+    uint32_t count = 0;
+
+    encode(&encoded.buf, topic, publication);
+    size_t size = encoded.buf.size + (publication->share != NULL ? publication->message.size : 0);
+    if (publication->share == NULL && size >= OUTPUT_SHARED_PUSH_MIN &&
+        size * (topic->count - 1) > COPIED_SIZE_MAX) {
+        shared = share_encoded(&encoded.buf);
     }
     LIST_FOR (item, &topic->subscriptions) {
         const struct subscription *subscription =
             CONTAINER_OF(item, struct subscription, topic_link);
         struct session *session = subscription->session;
-        if (publication->published_before_ns != 0 &&
-            subscription->confirmed_ns >= publication->published_before_ns) {
+        if (session->closed || (publication->published_before_ns != 0 &&
+                                subscription->confirmed_ns >= publication->published_before_ns)) {
             continue;
         }
         if (names_key && (checked == NULL || session->user != checked->user ||
@@ -366,11 +453,14 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
         count++;
         /* In RESP2, the messages of a SUBSCRIBE inside MULTI cannot precede the reply of EXEC. */
         if ((session->resp > 2 || !multi_queue_is_running(session->multi)) &&
-            output_reserve_message(session, encoded.buf.size + size)) {
-            output_push_message(session, encoded_for(&encoded, session), publication);
+            output_reserve_message(session, size)) {
+            output_push_message(session, encoded_for(&encoded, session),
+                                shared.share != NULL ? &shared : publication);
         }
     }
     buf_release(&encoded.buf);
+    refbuf_release(shared.share);
+    clients_charge(clients, (uint64_t)topic->count * DELIVERY_WORK, (uint64_t)count * size);
     clients->pubsub->delivered += count;
     return count;
 }
@@ -447,6 +537,9 @@ static uint32_t deliver_to_pattern(struct matching *matching, const struct topic
 {
     LIST_FOR (item, &topic->subscriptions) {
         struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
+        if (session->closed) {
+            continue;
+        }
         struct pattern_budget *budget = budget_of(matching, session->user);
         enum glob_result result =
             budget->refused == topic ? GLOB_OVER_BUDGET : match(matching, topic, budget);
@@ -466,6 +559,7 @@ static uint32_t deliver_to_patterns(struct clients *clients, struct pubsub *pubs
                                     const struct publication *publication, bool skips_wildcards)
 {
     struct matching matching = {.clients = clients, .pubsub = pubsub, .publication = publication};
+    uint64_t charged_steps = pubsub->spent_steps;
     uint32_t receivers = 0;
 
     if (pubsub->budgets.count > 2 * (size_t)ACL_USERS_MAX) { /* Most users have been deleted. */
@@ -474,10 +568,17 @@ static uint32_t deliver_to_patterns(struct clients *clients, struct pubsub *pubs
     pubsub->matched_count++;
     LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
         const struct topic *topic = CONTAINER_OF(item, struct topic, link);
-        if (!skips_wildcards || topic->size == 0 || topic->name[0] != '*') {
+        clients_charge(clients, 0, pubsub->spent_steps - charged_steps);
+        charged_steps =
+            pubsub->spent_steps - (pubsub->spent_steps - charged_steps) % CLIENTS_BYTES_PER_WORK;
+        if (is_too_late(clients, publication, 0)) {
+            clients_charge(clients, topic->count, 0);
+            evict_subscribers(topic);
+        } else if (!skips_wildcards || topic->size == 0 || topic->name[0] != '*') {
             receivers += deliver_to_pattern(&matching, topic);
         }
     }
+    clients_charge(clients, 0, pubsub->spent_steps - charged_steps);
     return receivers;
 }
 
@@ -488,6 +589,8 @@ static uint32_t deliver(struct clients *clients, struct pubsub *pubsub,
     uint32_t receivers = 0;
 
     ASSERT(publication->kind != CHANNEL_PATTERN);
+    clients_charge(clients, MESSAGE_WORK, 0);
+    clients->pubsub->begun_work = clients->work;
     if (topic != NULL) {
         receivers += deliver_to(clients, topic, publication);
     }
@@ -594,6 +697,7 @@ static void send_next(struct publisher *publisher, bool is_last)
         return;
     }
     message->order = order_of_next(publisher, is_last);
+    message->is_late = publisher->is_late;
     struct published published = clients->io.publish(clients->io.context, message);
     clients->pubsub->published++;
     publisher->has_next = false;
@@ -606,9 +710,8 @@ static void send_next(struct publisher *publisher, bool is_last)
         own->last_large_message = MAX(own->last_large_message, published.large_number);
     }
     publisher->is_held |= published.is_held;
-    publisher->last_receivers = published.is_held
-                                    ? count_here(clients->pubsub, message->kind, message->channel)
-                                    : pubsub_deliver(clients, message);
+    publisher->is_behind = published.is_behind;
+    publisher->last_receivers = published.is_held ? 0 : pubsub_deliver(clients, message);
     refbuf_release(message->share);
 }
 
@@ -637,11 +740,18 @@ uint64_t pubsub_count_elsewhere(struct publisher *publisher, const struct public
 {
     const struct clients_io *io = &publisher->clients->io;
 
-    if (publisher->session == NULL || publisher->session->listener_mode == LISTENER_CLUSTER) {
+    publisher->is_local =
+        publisher->session != NULL && publisher->session->listener_mode == LISTENER_CLUSTER;
+    if (publisher->session == NULL || publisher->is_local) {
         return 0;
     }
     publisher->has_counted = true;
     return io->count_subscribers(io->context, message->kind, message->channel, &publisher->members);
+}
+
+void pubsub_pause(struct publisher *publisher)
+{
+    send_next(publisher, false /* is_last */);
 }
 
 void pubsub_end(struct publisher *publisher)
@@ -651,6 +761,9 @@ void pubsub_end(struct publisher *publisher)
 
 bool pubsub_must_wait(const struct publisher *publisher)
 {
+    if (publisher->is_local) { /* The wait only slows a client that publishes too fast. */
+        return publisher->is_behind;
+    }
     return publisher->has_counted &&
            (publisher->is_held || !member_set_is_empty(&publisher->members));
 }

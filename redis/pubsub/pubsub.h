@@ -18,6 +18,8 @@ enum {
     PUBSUB_PATTERNS_MAX = 100000
 }; /* Per node. Every message is matched against each pattern. */
 
+enum { PUBSUB_CHANGE_WORK = 64 }; /* Of adding or removing a subscription, for clients_charge. */
+
 struct topic {
     struct topic *next; /* The next topic with the same hash. */
     struct list link;   /* In pubsub->kinds. */
@@ -42,12 +44,16 @@ struct subscription {
 struct pubsub {
     uint64_t seed;
     struct map topics, subscriptions;
-    struct list kinds[CHANNEL_KINDS_COUNT]; /* Topics by kind. */
-    uint32_t counts[CHANNEL_KINDS_COUNT];   /* Number of topics by kind. */
-    uint64_t bytes;                         /* Memory of all topics and subscriptions. */
-    uint64_t published, delivered;          /* Messages since startup. */
-    uint64_t matched_count, spent_steps;    /* Messages matched against patterns, and the work. */
-    struct map budgets;                     /* For that work, by the hash of a user's name. */
+    struct list kinds[CHANNEL_KINDS_COUNT];     /* Topics by kind. */
+    uint32_t counts[CHANNEL_KINDS_COUNT];       /* Number of topics by kind. */
+    uint64_t bytes;                             /* Memory of all topics and subscriptions. */
+    uint64_t reserved_bytes, reserved_patterns; /* For the long SUBSCRIBEs that have begun. */
+    struct list closed;                  /* The closed sessions that still have subscriptions. */
+    struct timer sweep;                  /* Removes these. */
+    uint64_t published, delivered;       /* Messages since startup. */
+    uint64_t matched_count, spent_steps; /* Messages matched against patterns, and the work. */
+    uint64_t begun_work;                 /* clients->work when the current delivery began. */
+    struct map budgets;                  /* For that work, by the hash of a user's name. */
 };
 
 /* The messages of one command or transaction, while they are being published. */
@@ -57,17 +63,22 @@ struct publisher {
     struct publication_order order; /* Of all messages together. */
     bool has_sent;
     uint64_t last_id;
-    uint64_t last_receivers; /* This node's subscribers to the message that was sent last. */
+    uint64_t last_receivers; /* Of the last message on this node, unless that is held. */
+    bool is_late;            /* That of the following messages. */
     /* A message is sent when the next one is added, because the last one gets the id. */
     struct publication next;
     bool has_next;
     bool is_held;              /* This node's subscribers get a message later. */
+    bool is_behind;            /* That of the last message. */
+    bool is_local;             /* A PUBLISH has counted only this node's subscribers. */
     bool has_counted;          /* A PUBLISH has counted the subscribers of other nodes, */
     struct member_set members; /* and has found some on these. */
 };
 
 /* Return a new table of subscriptions. */
 struct pubsub *pubsub_new(struct clients *clients);
+/* Remove the remaining subscriptions of closed sessions at once. */
+void pubsub_sweep_all(struct pubsub *pubsub);
 /* Free a table. No subscription may be left. */
 void pubsub_free(struct pubsub *pubsub);
 /* Return the table of the session's subscriptions. sentinel-listen has one of its own. */
@@ -85,6 +96,9 @@ void pubsub_confirm(struct session *session);
 void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name);
 /* Remove all subscriptions of the session. */
 void pubsub_unsubscribe_all(struct session *session);
+/* Do the same for a session that is being closed. Many subscriptions are removed in later steps,
+ * and get no messages meanwhile. */
+void pubsub_detach(struct session *session);
 /* Return true if the session has a subscription of any kind. */
 bool pubsub_is_subscriber(const struct session *session);
 /* Return the number of local subscribers of exactly this name. */
@@ -96,7 +110,8 @@ const struct topic *pubsub_first(const struct session *session, enum channel_kin
  * return the number of deliveries. No reply may be half written. The matching work is bounded for
  * each user: subscribers whose pattern exceeds the bound are disconnected. A keyspace notification
  * reaches only the users who may read its key, and a reserved channel reaches nobody. The
- * subscribers of a message that `is_lost` are disconnected instead. */
+ * subscribers of a message that `is_lost` are disconnected instead, and so are those that a message
+ * which `is_late` does not reach with little work. The work is charged to the step. */
 uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication);
 /* Deliver a message of Sentinel to the subscribers of this node, including those of
  * sentinel-listen, which receive nothing else. On the other listeners, patterns that begin with *
@@ -116,6 +131,8 @@ void pubsub_add(struct publisher *publisher, const struct publication *message);
 /* Return how many subscribers of other nodes the reply to a PUBLISH of `message` counts. Cluster
  * mode counts none, as Redis Cluster does. */
 uint64_t pubsub_count_elsewhere(struct publisher *publisher, const struct publication *message);
+/* Send the message that was added last, although more will follow in a later event. */
+void pubsub_pause(struct publisher *publisher);
 /* Send the last message. */
 void pubsub_end(struct publisher *publisher);
 /* After pubsub_end, return true if the reply must wait for pubsub_barrier. */

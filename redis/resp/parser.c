@@ -23,12 +23,19 @@ void resp_args_release(struct resp_args *args)
     resp_args_init(args);
 }
 
+static void args_reserve(struct resp_args *args, uint32_t capacity)
+{
+    if (capacity > args->capacity) {
+        args->capacity = capacity;
+        args->items = mem_resize(args->items, sizeof(*args->items) * args->capacity);
+    }
+}
+
 static void args_add(struct resp_args *args, struct bytes item)
 {
     ASSERT(args->count < RESP_ARGS_MAX);
     if (args->count == args->capacity) {
-        args->capacity = MAX(16U, args->capacity * 2);
-        args->items = mem_resize(args->items, sizeof(*args->items) * args->capacity);
+        args_reserve(args, MAX(16U, args->capacity * 2));
     }
     args->items[args->count++] = item;
 }
@@ -330,6 +337,7 @@ static enum resp_result parse_array(struct resp_parser *parser, const struct res
     args_clear(args);
     enum resp_result result = scan_array(parser, limits, in, first_scan, args);
     if (result == RESP_REQUEST && !first_scan) {
+        args_reserve(args, (uint32_t)parser->args_count);
         resp_parser_init(parser);
         result = scan_array(parser, limits, in, true, args);
         ASSERT(result != RESP_MORE); /* An error is possible if a limit was lowered. */

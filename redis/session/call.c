@@ -299,7 +299,36 @@ uint64_t call_reply_size(const struct call *call)
 struct reply call_reply_always(struct call *call)
 {
     call->silent = false;
+    call->has_any_size = true;
     return call_reply(call);
+}
+
+void call_reply_too_large(struct reply *reply, bool has_written)
+{
+    reply_error_printf(reply, "ERR the reply is larger than client-output-max-bytes; %s",
+                       has_written ? "the request has taken effect" : "ask for less at a time");
+}
+
+/* The socket would refuse such a reply, and the client would lose its connection without a reason.
+ * The shared buffer may have been sent since call_reply, and hold the replies of another client. */
+static void limit_reply(struct call *call)
+{
+    struct session *session = call->session;
+    uint64_t size_max = call->clients->options->client_output_max_bytes;
+
+    if (session == NULL || call->silent || call->has_any_size) {
+        return;
+    }
+    bool is_own = call->reply_buf == &call->reply || output_has_buffer(session, call->reply_buf);
+    if ((is_own ? call_reply_size(call) : call->shared_reply.size) <= size_max) {
+        return;
+    }
+    if (is_own) {
+        call->reply_buf->size = MIN(call->reply_buf->size, call->reply_start);
+    }
+    call->shared_reply = (struct bytes){NULL, 0};
+    struct reply reply = call_reply(call);
+    call_reply_too_large(&reply, call->writes && !call->failed);
 }
 
 /* Return true if a large reply must wait until the client has read the earlier ones. Together they
@@ -451,6 +480,9 @@ void call_finish(struct call *call)
     ASSERT(!call->done);
     ASSERT(call->pending == 0);
     call->done = true;
+    if (call_reply_size(call) > call->clients->options->client_output_max_bytes) {
+        limit_reply(call);
+    }
     end_fetch(call);
     if (call->ticket.turns != NULL) {
         admission_on_done(&call->ticket, call_reply_size(call));
@@ -670,6 +702,11 @@ void call_sleep(struct call *call, uint64_t wake_ns, void (*on_wake)(struct call
     list_init(&call->sleep_link);
     list_insert_before(next, &call->sleep_link);
     timer_set_by(call->clients->timers, &call->clients->calls->timer, wake_ns);
+}
+
+void call_yield(struct call *call, void (*on_wake)(struct call *))
+{
+    call_sleep(call, call->clients->now.ns + 1, on_wake);
 }
 
 static void wake_until(struct clients *clients, uint64_t until_ns)

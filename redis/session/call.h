@@ -37,6 +37,7 @@ struct call {
     bool writes;                   /* The command is a write. */
     bool exclusive;                /* No other call of the session runs at the same time. */
     bool silent;                   /* CLIENT REPLY discards the reply. */
+    bool has_any_size;             /* See call_reply_always. */
     bool done, failed;             /* The reply is complete; the reply has an error. */
     bool timed_out; /* This call, or the one before it on its key, found no quorum in time. */
     bool has_script_reply;  /* result.c: a script has chosen the reply, which can be any error. */
@@ -62,10 +63,10 @@ struct call {
     struct call_tracking tracking; /* tracking.c */
     struct call_trace trace;       /* call_trace.c. A handler may set its stages. */
 
-    uint64_t request_start;      /* Offset of the request in the session's stream. */
-    uint64_t request_size;       /* In bytes. */
-    const struct buf *reply_buf; /* The buffer of the last call_reply, or NULL. */
-    size_t reply_start;          /* Its size at that time. */
+    uint64_t request_start; /* Offset of the request in the session's stream. */
+    uint64_t request_size;  /* In bytes. */
+    struct buf *reply_buf;  /* The buffer of the last call_reply, or NULL. */
+    size_t reply_start;     /* Its size at that time. */
     uint64_t arrived_ns, started_ns;
     struct call_timing timing;
     uint64_t wake_ns;
@@ -120,10 +121,14 @@ void call_reply_encoded(struct call *call, struct bytes encoded);
 void call_reply_spliced(struct call *call, struct bytes encoded, const struct splices *splices);
 /* Return the size of the reply since the last call_reply. Valid only during call_finish. */
 uint64_t call_reply_size(const struct call *call);
-/* Like call_reply, but send the reply in spite of CLIENT REPLY, as Redis does for SUBSCRIBE. */
+/* Like call_reply, but send the reply in spite of CLIENT REPLY and of its size. SUBSCRIBE needs
+ * that for its many confirmations. */
 struct reply call_reply_always(struct call *call);
+/* Write the error for a reply above client-output-max-bytes. */
+void call_reply_too_large(struct reply *reply, bool has_written);
 /* Mark the reply complete, and send all replies that are now in order. The call must have nothing
  * in flight, and is invalid afterwards. This closes a session that was waiting for its last reply.
+ * A reply above client-output-max-bytes is replaced by an error.
  */
 void call_finish(struct call *call);
 /* Return the session's finished call whose reply waits for its trace, or NULL. */
@@ -175,5 +180,7 @@ bool call_reply_if_refused(const struct call *call, struct reply *reply);
 
 /* Call `on_wake` at the monotonic time `wake_ns`, or earlier if the node begins to stop. */
 void call_sleep(struct call *call, uint64_t wake_ns, void (*on_wake)(struct call *));
+/* Call `on_wake` in a later step of the loop, so that other clients are served meanwhile. */
+void call_yield(struct call *call, void (*on_wake)(struct call *));
 /* Wake all sleeping calls. */
 void calls_drain(struct clients *clients);

@@ -25,7 +25,16 @@ bool clients_event_is_long(struct clients *clients)
 {
     const uint64_t long_ns = 50 * NS_PER_MS; /* Mere load ends an event after a fifth of this. */
 
-    return clients_read_clock(clients) >= clients->now.ns + long_ns;
+    return clients->work - clients->step_work >= CLIENTS_STEP_WORK ||
+           clients_read_clock(clients) >= clients->now.ns + long_ns;
+}
+
+void clients_set_now(struct clients *clients, struct now now)
+{
+    if (now.ns != clients->now.ns) {
+        clients->step_work = clients->work;
+    }
+    clients->now = now;
 }
 
 uint64_t clients_read_clock(struct clients *clients)

@@ -21,6 +21,8 @@
 /* The limit of a reply buffer. It is never reached, because other limits bound what is written. */
 #define CLIENTS_BUF_SIZE_MAX ((size_t)1 << 46)
 
+enum { CLIENTS_STEP_WORK = 1024 * 1024, CLIENTS_BYTES_PER_WORK = 16 }; /* See clients_charge. */
+
 struct call;
 struct session;
 
@@ -37,7 +39,7 @@ enum session_block {
     BLOCK_ADMISSION, /* The session is queued by admission control. */
     BLOCK_EVICTION,  /* The request adds data, and eviction is behind. */
     BLOCK_LOGIN,     /* The password check is delayed. */
-    BLOCK_PEERS,     /* The links to other nodes cannot take another message. */
+    BLOCK_PEERS,     /* The links to other nodes, or the outbox, cannot take another message. */
     BLOCK_WAITERS,   /* Blocked clients have yet to see a write of the session. */
 };
 
@@ -128,6 +130,8 @@ struct clients {
     /* An event is one outermost call of a function in redis/command/clients.h. */
     struct now now;
     uint64_t clock_ns;     /* The latest result of clients_read_clock. */
+    uint64_t work;         /* The sum of clients_charge. */
+    uint64_t step_work;    /* That sum when `now` last changed, as it does with each step. */
     uint64_t flush_ns;     /* The time in the label of the latest flush. */
     uint64_t event_number; /* Increases with each event. */
     unsigned depth;        /* Nesting of clients_* calls; 0 between events. */
@@ -169,6 +173,7 @@ struct clients {
     /* Modules in redis/pubsub/, redis/discovery/ and redis/tracking/. */
     struct pubsub *pubsub;
     struct pubsub *sentinel_pubsub; /* The subscriptions of sentinel-listen. */
+    struct outbox *outbox;
     struct sentinel *sentinel;
     struct routing *routing;
     struct tracking *tracking;
@@ -197,17 +202,26 @@ const struct cluster_view *clients_view(const struct clients *clients);
 struct keyspace *clients_keyspace(const struct clients *clients);
 /* Return keyspace_dataset, or the figures of an empty cluster if there is no replication layer. */
 const struct dataset_totals *clients_dataset(const struct clients *clients);
+/* Set clients->now. A later time begins a new step. */
+void clients_set_now(struct clients *clients, struct now now);
 /* Return the monotonic time in ns and store it in clients->clock_ns. Unlike clients->now, this
  * clock advances during an event. */
 uint64_t clients_read_clock(struct clients *clients);
-/* Return true if the current event has already kept other clients waiting for long. One event can
- * complete thousands of reads, so work that may be expensive must then be left to a later one. */
+/* Return true if the current step of the loop has already kept other clients waiting for long, by
+ * the clock or by its charged work. One event can complete thousands of reads, or a transaction
+ * with a million messages, so work that may be expensive must then be left to a later one. */
 bool clients_event_is_long(struct clients *clients);
 /* Write one line to the node's log. */
 void clients_log(const struct clients *clients, enum log_level level, const char *text);
 /* Return the data that binds a causal token to this cluster and to the encoded key `key`. The
  * result borrows `key` and the view. */
 struct causal_token_binding clients_token_binding(const struct clients *clients, struct bytes key);
+
+/* Count `units` of work, of about 20 ns each, and the copying of `size` bytes, toward the step. */
+static inline void clients_charge(struct clients *clients, uint64_t units, uint64_t size)
+{
+    clients->work += units + size / CLIENTS_BYTES_PER_WORK;
+}
 
 /* Return true if a feature may need to see operations, through the hooks. Usually none does. */
 static inline bool clients_observe_operations(const struct clients *clients)

@@ -16,6 +16,7 @@ struct session_subscriptions {
     struct list lists[CHANNEL_KINDS_COUNT]; /* Linked by session_link, oldest first. */
     uint32_t counts[CHANNEL_KINDS_COUNT];
     uint64_t bytes;              /* The sum of pubsub_cost, although topics may be shared. */
+    struct list closed_link;     /* A closed session is not freed while `bytes` is not 0. */
     uint64_t last_large_message; /* The number that clients_io.publish last returned, or 0. */
     uint64_t last_id, last_ns;   /* published.id of the session's last message, and its time. */
 };

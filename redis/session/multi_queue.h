@@ -17,6 +17,27 @@ struct session_watches {
     bool is_refused; /* A WATCH has failed. */
 };
 
+/* A position in the queue. */
+struct multi_position {
+    size_t offset;
+    uint8_t database; /* The database after the SELECTs up to there. */
+    uint8_t resp;     /* The protocol after the HELLOs up to there. */
+};
+
+/* What EXEC has learned about its queue. The checks of a long queue take several slices. */
+struct multi_survey {
+    struct multi_position end; /* Of the commands that have been checked. */
+    bool has_yielded;          /* The results are kept, if EXEC has to wait afterwards. */
+    uint64_t rules;            /* A hash of the rules of the user when the checks began. */
+    uint32_t audited_count;
+    uint32_t data_count;          /* The commands that access data. */
+    const struct command *waiter; /* The one that decides whether EXEC must wait, */
+    size_t waiter_offset;         /* and its place in the queue. */
+    const struct command *misfit; /* A data command that cannot be part of a transaction. */
+    uint8_t misfit_database;
+    bool needs_transaction; /* The last data command needs one even if it is the only command. */
+};
+
 struct multi_queue {
     bool failed; /* A command was rejected, so EXEC will abort; or EXEC's reply is an error. */
     uint32_t count;
@@ -26,10 +47,17 @@ struct multi_queue {
     struct buf commands;
     struct splices requests; /* Those buffers. */
 
+    bool has_slot, has_several_slots; /* In cluster mode, of the commands' first keys. */
+    uint16_t slot;
+
     /* The progress of EXEC. */
-    bool running;   /* EXEC has begun, and all replies go to `replies`. */
-    bool is_atomic; /* The data commands run as one transaction. */
-    bool aborted;   /* No command runs, and `replies` is the whole reply of EXEC. */
+    struct multi_survey survey;
+    struct multi_position built; /* The end of the commands that its transaction has so far, */
+    uint32_t built_count;        /* and their number. */
+    bool is_too_large;           /* The replies exceed client-output-max-bytes, and are dropped. */
+    bool running;                /* EXEC has begun, and all replies go to `replies`. */
+    bool is_atomic;              /* The data commands run as one transaction. */
+    bool aborted;                /* No command runs, and `replies` is the whole reply of EXEC. */
     const struct command *exec;
     struct call_timing timing; /* Of EXEC, and of each command in its transaction. */
     struct call_trace trace;   /* Of EXEC, until the call that replies takes it. */

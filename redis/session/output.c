@@ -75,6 +75,12 @@ struct buf *output_buffer(struct session *session)
     return &output->replies;
 }
 
+bool output_has_buffer(const struct session *session, const struct buf *buf)
+{
+    return session->clients->output->session == session &&
+           buf == &session->clients->output->replies;
+}
+
 struct buf *output_discard_buffer(struct clients *clients)
 {
     buf_clear_shrink(&clients->output->discarded, RETAINED_BYTES);
@@ -237,7 +243,7 @@ bool output_reserve_message(struct session *session, size_t size)
 
 void output_evict_subscriber(struct session *session)
 {
-    if (list_empty(&session->output.evict_link)) {
+    if (!session->closed && list_empty(&session->output.evict_link)) {
         list_push_back(&session->clients->output->evicted, &session->output.evict_link);
     }
 }

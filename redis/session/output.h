@@ -15,6 +15,8 @@ struct publication;
 struct refbuf;
 struct session;
 
+enum { OUTPUT_SHARED_PUSH_MIN = 1024 }; /* Many receivers share a message of this size. */
+
 /* Bytes counted during one event. */
 struct event_bytes {
     uint64_t event_number, bytes;
@@ -40,6 +42,8 @@ void output_detach(struct session *session);
 /* Return the buffer for the session's next reply. The buffer is valid until the next call to this
  * module, so the caller must write the whole reply first. */
 struct buf *output_buffer(struct session *session);
+/* Return true if `buf` is the shared buffer, and holds the replies of this session. */
+bool output_has_buffer(const struct session *session, const struct buf *buf);
 /* Send `bytes`, which lie in `share`, after the buffered replies, without a copy. */
 void output_pass(struct session *session, struct refbuf *share, struct bytes bytes);
 /* Return an empty buffer for a reply that no client will receive. */

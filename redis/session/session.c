@@ -1,6 +1,7 @@
 #include "redis/session/session.h"
 
 #include "base/glob.h"
+#include "base/hash.h"
 #include "base/map.h"
 #include "redis/acl/acl.h"
 #include "redis/acl/channels.h"
@@ -177,6 +178,9 @@ void sessions_free_closed(struct clients *clients)
         struct session *session = CONTAINER_OF(item, struct session, link);
         ASSERT(list_empty(&session->calls.list));
         session_dequeue(session);
+        if (session->subscriptions.bytes > 0) {
+            continue;
+        }
         list_remove(&session->link);
         buf_release(&session->input.buf);
         multi_queue_end(session);
@@ -268,6 +272,14 @@ bool session_may_list(const struct session *session, struct bytes name, bool is_
     return acl_may_subscribe(user, name, false /* is_pattern */, &budget) &&
            (!channels_find_key(name, BYTES_LITERAL(""), &key) || key.size == 0 ||
             acl_may_see(user, (struct acl_sight){&key, .databases = channels_databases(name)}));
+}
+
+uint64_t session_hash_rules(const struct session *session)
+{
+    const struct acl_user *user = session->user;
+
+    return user->unrestricted ? 0
+                              : hash_seeded(buf_bytes(&user->definition), session->clients->seed);
 }
 
 uint64_t session_active_ns(const struct session *session)

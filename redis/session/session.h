@@ -254,7 +254,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
 void session_reset(struct session *session);
 /* Mark a session closed and remove it from the table. It stays valid until sessions_free_closed. */
 void session_remove(struct session *session);
-/* Free all closed sessions. */
+/* Free all closed sessions, except those whose subscriptions are still being removed. */
 void sessions_free_closed(struct clients *clients);
 
 /* Move a session to the end of `queue`. */
@@ -273,6 +273,8 @@ void session_set_monitor(struct session *session, bool on);
 /* Return true if a reply may reveal that a key or channel exists, because the user who gets the
  * reply may read that key or subscribe to that channel. */
 bool session_may_list(const struct session *session, struct bytes name, bool is_channel);
+/* Return a hash of the rules of the session's user, or 0 if they allow everything. */
+uint64_t session_hash_rules(const struct session *session);
 /* Return when the session was opened, received bytes or ended a blocking wait, whichever is last.
  */
 uint64_t session_active_ns(const struct session *session);

@@ -15,7 +15,7 @@
 enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4, FLAG_REPORTS_WRITES = 8 };
 enum { FLAG_TRACKED = 128 }; /* Releases before 3.0 may set the flag 64, which is ignored. */
 enum { ATTEMPT_SHIFT = 4, ATTEMPT_MASK = 3 }; /* Two bits of the flags are an enum attempt. */
-enum { SPLICED_SIZE_MIN = 512 };
+enum { SPLICED_SIZE_MIN = 512, ARGUMENTS_PER_CHARGE = 16 * 1024 };
 
 #define ERROR_MALFORMED                                                                            \
     "ERR the coordinating node cannot decode the transaction; nothing was applied"
@@ -189,14 +189,14 @@ static bool has_watch_changed(struct execution *execution)
     return !unchanged;
 }
 
-static struct bytes read_argument(struct execution *execution, const struct splices *splices)
+struct bytes program_read_argument(struct reader *in, const uint8_t *program,
+                                   const struct splices *splices, uint32_t *splices_count)
 {
-    struct reader *in = &execution->commands;
     uint64_t size = reader_varint(in);
 
-    if (splices != NULL && execution->splices_count < splices->count &&
-        splices->items[execution->splices_count].offset == (size_t)(in->at - execution->program)) {
-        return splices->items[execution->splices_count++].bytes;
+    if (splices != NULL && *splices_count < splices->count &&
+        splices->items[*splices_count].offset == (size_t)(in->at - program)) {
+        return splices->items[(*splices_count)++].bytes;
     }
     return reader_bytes(in, (size_t)size);
 }
@@ -214,11 +214,14 @@ static bool begin_command(struct execution *execution)
     }
     struct bytes *argv = ARENA_ARRAY(context->arena, struct bytes, argc);
     const struct splices *splices = txn_view_splices(context->view);
-    for (uint64_t i = 0; i < argc; i++) {
-        argv[i] = read_argument(execution, splices);
-    }
     execution->call = (struct data_call){
         .context = context, .argv = argv, .argc = (uint32_t)argc, .reply = &execution->reply};
+    for (uint64_t i = 0; i < argc; i++) {
+        argv[i] = program_read_argument(in, execution->program, splices, &execution->splices_count);
+        if ((i + 1) % ARGUMENTS_PER_CHARGE == 0) {
+            data_charge(&execution->call, ARGUMENTS_PER_CHARGE / 8);
+        }
+    }
     context->database = database;
     buf_put_be32(execution->reply.buf, 0);
     context->reply_start = execution->reply.buf->size;

@@ -55,6 +55,10 @@ struct program_result {
 void program_begin(struct buf *program, const struct program_header *header);
 /* Append a command. */
 void program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc);
+/* Read an argument of a command. `in` reads from `program`, and has passed `*splices_count` of its
+ * `splices`, which may be NULL. */
+struct bytes program_read_argument(struct reader *in, const uint8_t *program,
+                                   const struct splices *splices, uint32_t *splices_count);
 /* Append a command like program_add, but splice the long arguments that lie in `share`. */
 void program_add_shared(struct buf *program, struct splices *splices, uint8_t database,
                         const struct bytes *argv, uint32_t argc, struct refbuf *share);

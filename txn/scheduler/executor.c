@@ -1098,6 +1098,32 @@ static uint64_t large_view_size(const struct env *env)
     return size;
 }
 
+enum { DECLARED_PER_RUN = 8 * 1024 };
+
+static void end_declaring(struct txn_executor *executor)
+{
+    executor->is_declaring = false;
+    executor->declared = txn_view_count(executor->view);
+    prefetch_likely_keys(executor);
+    ASSERT(executor->loads_in_flight == 0); /* The budget is 0, so the reads are only queued. */
+}
+
+/* Add the next keys of the only job to the view. */
+static void declare_some(struct txn_executor *executor)
+{
+    const struct txn_job *job = executor->cursor != executor->jobs ? current_job(executor) : NULL;
+    uint32_t count = job != NULL ? job->keys_count : 0;
+
+    for (uint32_t end = MIN(count, executor->declaring + DECLARED_PER_RUN);
+         executor->declaring < end; executor->declaring++) {
+        txn_view_prefetch(executor->view, job->keys[executor->declaring].key);
+    }
+    executor->declared = txn_view_count(executor->view);
+    if (executor->declaring >= count) {
+        end_declaring(executor);
+    }
+}
+
 void txn_executor_init(struct txn_executor *executor, struct env *env,
                        struct txn_protocol *protocol, struct list *jobs, struct txn_lead lead,
                        struct txn_executor_hooks hooks)
@@ -1135,13 +1161,15 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
         executor->timeout_ns = MAX(executor->timeout_ns, job->timeout_ms * NS_PER_MS);
         buf_clear(&job->output);
+        if (job->keys_count > DECLARED_PER_RUN && jobs->next == jobs->prev) {
+            executor->is_declaring = true;
+            return;
+        }
         for (uint32_t i = 0; i < job->keys_count; i++) {
             txn_view_prefetch(executor->view, job->keys[i].key);
         }
     }
-    executor->declared = txn_view_count(executor->view);
-    prefetch_likely_keys(executor);
-    ASSERT(executor->loads_in_flight == 0); /* The budget is 0, so the reads are only queued. */
+    end_declaring(executor);
 }
 
 void txn_executor_release(struct txn_executor *executor)
@@ -1217,6 +1245,10 @@ static void run_programs(struct txn_executor *executor, uint64_t end_ns)
 
 static enum txn_executor_progress run(struct txn_executor *executor, uint64_t end_ns)
 {
+    if (executor->is_declaring) {
+        declare_some(executor);
+        return TXN_EXECUTOR_YIELDED;
+    }
     if (executor->phase == TXN_EXECUTOR_EXECUTING) {
         bool had_programs = executor->cursor != executor->jobs;
         run_programs(executor, end_ns);

@@ -73,6 +73,8 @@ struct txn_executor {
     enum txn_executor_phase phase;
     bool running;        /* txn_executor_run is on the stack. */
     uint64_t timeout_ns; /* For one read, and for the commit. */
+    bool is_declaring;   /* The view has only some keys of a large job so far, */
+    uint32_t declaring;  /* namely so many. */
     uint32_t declared;   /* The entries of the view below this index are declared keys. */
 
     bool reads_latest;           /* All keys are read through a quorum. Set before the first run. */

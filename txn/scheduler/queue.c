@@ -1,6 +1,9 @@
 /* txn/scheduler/queue.c - the dependencies between batches. */
 #include "txn/scheduler/queue.h"
 
+/* The slots of a million keys are not in the CPU's cache, so they are fetched this far ahead. */
+enum { PREFETCH_DISTANCE = 16 };
+
 void txn_queue_init(struct txn_queue *queue, uint64_t seed)
 {
     *queue = (struct txn_queue){.seed = seed};
@@ -23,6 +26,14 @@ static struct txn_queue_entry *youngest_of(const struct txn_queue *queue, uint64
     return map_get(&queue->youngest, hash ^ queue->seed);
 }
 
+static void prefetch(const struct txn_queue *queue, const struct txn_key *keys, uint32_t count,
+                     uint32_t index)
+{
+    if (index + PREFETCH_DISTANCE < count) {
+        map_prefetch(&queue->youngest, keys[index + PREFETCH_DISTANCE].hash ^ queue->seed);
+    }
+}
+
 struct txn_queue_entry *txn_queue_find(const struct txn_queue *queue, const struct txn_key *keys,
                                        uint32_t count)
 {
@@ -30,6 +41,7 @@ struct txn_queue_entry *txn_queue_find(const struct txn_queue *queue, const stru
     uint64_t sequence_min = 0;
 
     for (uint32_t i = 0; i < count; i++) {
+        prefetch(queue, keys, count, i);
         struct txn_queue_entry *entry = youngest_of(queue, keys[i].hash);
         if (entry == NULL) {
             continue;
@@ -100,6 +112,7 @@ void txn_queue_add_keys(struct txn_queue *queue, struct txn_queue_entry *entry,
 {
     ASSERT(entry->open);
     for (uint32_t i = 0; i < count; i++) {
+        prefetch(queue, keys, count, i);
         struct txn_queue_entry *previous = take_key(queue, entry, keys[i].hash);
         if (previous != NULL) {
             add_dependent(previous, entry);
@@ -135,6 +148,9 @@ void txn_queue_remove(struct txn_queue *queue, struct txn_queue_entry *entry,
 {
     ASSERT(entry->blockers == 0);
     for (uint32_t i = 0; i < entry->hashes_count; i++) {
+        if (i + PREFETCH_DISTANCE < entry->hashes_count) {
+            map_prefetch(&queue->youngest, entry->hashes[i + PREFETCH_DISTANCE] ^ queue->seed);
+        }
         if (youngest_of(queue, entry->hashes[i]) == entry) {
             map_remove(&queue->youngest, entry->hashes[i] ^ queue->seed);
         }

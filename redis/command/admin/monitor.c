@@ -1,5 +1,6 @@
 #include "redis/command/admin/monitor.h"
 
+#include "base/refbuf.h"
 #include "redis/acl/acl.h"
 #include "redis/session/invocation.h"
 #include "redis/session/output.h"
@@ -9,26 +10,35 @@
 /* Quoting is slow, so a line shows at most SHOWN_SIZE_MAX bytes of a command. */
 enum { SHOWN_SIZE_MAX = 1024 * 1024, LINE_SIZE_MAX = 8 * SHOWN_SIZE_MAX };
 
+enum { LINE_WORK = 32, WORD_WORK = 2, SEND_WORK = 16 }; /* For clients_charge. */
+
 /* Append `text` in double quotes with Redis's escapes, such as \x00. */
 static void put_quoted(struct buf *out, struct bytes text)
 {
     static const char SPECIAL[] = "\n\r\t\a\b\\\"";
     static const char ESCAPES[] = "nrtab\\\"";
+    static const char DIGITS[] = "0123456789abcdef";
+    uint8_t *at = buf_reserve(out, text.size * strlen("\\x00") + 2);
 
-    buf_put_u8(out, '"');
+    *at++ = '"';
     for (size_t i = 0; i < text.size; i++) {
         uint8_t byte = text.data[i];
-        const char *at = byte == 0 ? NULL : strchr(SPECIAL, byte);
-        if (at != NULL) {
-            buf_put_u8(out, '\\');
-            buf_put_u8(out, (uint8_t)ESCAPES[at - SPECIAL]);
+        bool may_be_special = (byte != 0 && byte < 0x20) || byte == '\\' || byte == '"';
+        const char *special = may_be_special ? strchr(SPECIAL, byte) : NULL;
+        if (special != NULL) {
+            *at++ = '\\';
+            *at++ = (uint8_t)ESCAPES[special - SPECIAL];
         } else if (byte >= 0x20 && byte < 0x7f) {
-            buf_put_u8(out, byte);
+            *at++ = byte;
         } else {
-            buf_printf(out, "\\x%02x", byte);
+            *at++ = '\\';
+            *at++ = 'x';
+            *at++ = (uint8_t)DIGITS[byte >> 4];
+            *at++ = (uint8_t)DIGITS[byte & 15];
         }
     }
-    buf_put_u8(out, '"');
+    *at++ = '"';
+    out->size = (size_t)(at - out->data);
 }
 
 /* Whether an argument before `index` announces a password. All later arguments are then hidden,
@@ -94,6 +104,14 @@ static bool is_key_option(const struct invocation *in, uint32_t index)
            !command_has_word("# nosort", in->argv[index]);
 }
 
+/* Return true if the check of a long list of keys must be given up after the key number `index`. */
+static bool is_too_slow(const struct invocation *in, uint32_t index)
+{
+    enum { CHECKED_KEYS_MIN = 1024 };
+
+    return index >= CHECKED_KEYS_MIN && clients_event_is_long(in->clients);
+}
+
 /* Return true for a data command whose keys the user may see, provided that it is well formed.
  * Other commands, such as scripts, can have any key or value as an argument. */
 static bool may_see_keys(const struct acl_user *user, const struct invocation *in, uint8_t database)
@@ -109,7 +127,7 @@ static bool may_see_keys(const struct acl_user *user, const struct invocation *i
                               .value_group = command->group};
     for (uint32_t i = 0; i < keys.count; i++) {
         sight.key = &in->argv[command_key_index(&keys, i)];
-        if (!acl_may_see(user, sight)) {
+        if (!acl_may_see(user, sight) || is_too_slow(in, i)) {
             return false;
         }
     }
@@ -146,6 +164,25 @@ static void put_line(struct buf *line, const struct invocation *in, uint8_t data
         left -= word.size + 1;
     }
     buf_put(line, "\r\n", 2);
+    clients_charge(in->clients, LINE_WORK + (uint64_t)WORD_WORK * in->argc, 2 * line->size);
+}
+
+/* All monitors share one copy of a long line. `*share` is NULL until then, and must be released. */
+static void send_line(struct session *monitor, struct bytes text, struct refbuf **share)
+{
+    struct buf copy;
+
+    clients_charge(monitor->clients, SEND_WORK, text.size);
+    if (text.size < OUTPUT_SHARED_PUSH_MIN) {
+        output_push(monitor, text);
+        return;
+    }
+    if (*share == NULL) {
+        buf_init(&copy, text.size);
+        buf_put_bytes(&copy, text);
+        *share = refbuf_from_buf(&copy);
+    }
+    output_pass(monitor, *share, buf_bytes(&(*share)->buf));
 }
 
 /* Send the command to the monitors that may see it in any case. Return the line for those that may
@@ -154,6 +191,7 @@ static struct monitor_line *feed(struct invocation *in, uint8_t database, const 
 {
     const struct bytes *author = in->session != NULL ? &in->session->user->name : NULL;
     struct monitor_line *line = NULL;
+    struct refbuf *share = NULL;
     struct buf text, ids;
 
     /* Scripts have the flag skip_monitor for compatibility, but Redis shows them too. */
@@ -172,7 +210,7 @@ static struct monitor_line *feed(struct invocation *in, uint8_t database, const 
             continue;
         }
         if (acl_may_see_request(session->user, author, database, in->command)) {
-            output_push(session, buf_bytes(&text));
+            send_line(session, buf_bytes(&text), &share);
         } else if (may_see_keys(session->user, in, database)) {
             buf_put(&ids, &session->id, sizeof(session->id));
         }
@@ -184,6 +222,7 @@ static struct monitor_line *feed(struct invocation *in, uint8_t database, const 
         line->text.data = memcpy(line->monitors + line->monitors_count, text.data, text.size);
         line->text.size = text.size;
     }
+    refbuf_release(share);
     buf_release(&ids);
     buf_release(&text);
     return line;
@@ -192,12 +231,15 @@ static struct monitor_line *feed(struct invocation *in, uint8_t database, const 
 /* Send a line if its command has succeeded, and free it. NULL is allowed. */
 static void end_line(struct clients *clients, struct monitor_line *line, bool has_succeeded)
 {
+    struct refbuf *share = NULL;
+
     for (size_t i = 0; line != NULL && has_succeeded && i < line->monitors_count; i++) {
         struct session *session = sessions_find(clients, line->monitors[i]);
         if (session != NULL && is_listening(session)) {
-            output_push(session, line->text);
+            send_line(session, line->text, &share);
         }
     }
+    refbuf_release(share);
     mem_free(line);
 }
 
@@ -209,6 +251,13 @@ void monitor_feed(struct invocation *in)
 void monitor_feed_from_script(struct invocation *in, uint8_t database, bool has_succeeded)
 {
     end_line(in->clients, feed(in, database, "lua"), has_succeeded);
+}
+
+void monitor_evict_all(struct clients *clients)
+{
+    LIST_FOR (item, sessions_monitors(clients)) {
+        output_evict_subscriber(CONTAINER_OF(item, struct session, monitor_link));
+    }
 }
 
 void monitor_on_start(struct invocation *in)

@@ -23,6 +23,8 @@ void monitor_on_done(struct call *call);
 void monitor_feed(struct invocation *in);
 /* Show a command that a script has run in `database`. in->session may be NULL. */
 void monitor_feed_from_script(struct invocation *in, uint8_t database, bool has_succeeded);
+/* Disconnect all monitors when the event ends, because their lines take too much work. */
+void monitor_evict_all(struct clients *clients);
 
 /* MONITOR: start monitoring. A repeated MONITOR gets no reply, as in Redis. */
 enum run run_monitor(struct invocation *in);

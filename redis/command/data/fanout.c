@@ -1,8 +1,10 @@
 #include "redis/command/data/fanout.h"
 
+#include "redis/pubsub/outbox.h"
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
 #include "redis/session/consistency.h"
+#include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
@@ -37,7 +39,6 @@ void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes us
 {
     struct fanout *fanout = call->state;
 
-    part->key = key_encode(&fanout->arena, call->database, user);
     part->user = arena_copy_bytes(&fanout->arena, user);
 }
 
@@ -45,9 +46,12 @@ struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind
 {
     enum { PART_SIZE_MIN = 128 }; /* With the copies of a short key. */
     uint32_t count = (in->argc - 1) / step;
-    uint64_t budget = *in->clients->io.budget->limit;
+    const struct budget *budget = in->clients->io.budget;
+    uint64_t counted_size = count * sizeof(struct fanout_part) + 2 * in->call->request_bytes;
 
-    if (budget != 0 && (uint64_t)count * PART_SIZE_MIN > budget / 4 * 3) {
+    /* Above the whole budget, the connection would be closed once the keys had been copied. */
+    if ((uint64_t)count * PART_SIZE_MIN > budget_claim_max(budget) ||
+        (*budget->limit != 0 && counted_size > *budget->limit)) {
         reply_error(&in->reply, "ERR the keys need more memory than three quarters of "
                                 "maxmemory-clients; use fewer keys at a time");
         return NULL;
@@ -76,7 +80,10 @@ static void start_part(struct call *call, uint32_t index)
 {
     struct fanout *fanout = call->state;
     struct fanout_part *part = fanout->parts + index;
-    struct op op = operation_for_key(call, fanout->kind, part->key);
+    struct bytes key = part->key.size > 0
+                           ? part->key
+                           : key_encode(&call->clients->arena, call->database, part->user);
+    struct op op = operation_for_key(call, fanout->kind, key);
 
     if (fanout->kind == OP_SET) {
         op.value = part->value;
@@ -114,10 +121,11 @@ void fanout_pump(struct call *call)
     fanout->pumping = true;
     uint32_t yield_at = fanout->next + FANOUT_SLICE;
     while (fanout->next < fanout->parts_count && may_start(call) && !is_cancelled(call)) {
-        if (fanout->next == yield_at) {
+        if (fanout->next == yield_at ||
+            (outbox_is_full(call->clients) && !hold_is_draining(call->clients))) {
             fanout->pumping = false;
             if (fanout->in_flight == 0) { /* Otherwise the next completion resumes the loop. */
-                call_sleep(call, call->clients->now.ns + 1, fanout_pump);
+                call_yield(call, fanout_pump);
             }
             return;
         }

@@ -18,7 +18,7 @@ enum {
 /* One key of a call, and its result. */
 struct fanout_part {
     struct bytes user;  /* The key as the client sent it. */
-    struct bytes key;   /* The stored key. */
+    struct bytes key;   /* The stored key, or empty if it is that of `user`. */
     struct bytes value; /* The value to write (MSET), or the value read (MGET). */
     enum outcome outcome;
     uint64_t written;      /* The timestamp of the version that a write has made; 0: none. */
@@ -50,7 +50,7 @@ struct fanout {
 
 /* Create the fan-out state of a call, with `parts_count` zeroed parts. The call owns the state. */
 struct fanout *fanout_new(struct call *call, uint32_t parts_count);
-/* Copy a client's key into `part` and encode it for the call's database. */
+/* Copy a client's key, of the call's database, into `part`. */
 void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes user);
 /* Create a fan-out with one part for each of the keys argv[1], argv[1 + step] and so on. If `step`
  * is 2, each key is followed by its value. Return NULL, with an error in in->reply, if the parts

@@ -44,7 +44,9 @@ static void on_found(struct call *call, struct fanout_part *part, const struct o
     struct measured *measured = ARENA_ARRAY(&fanout->arena, struct measured, 1);
 
     measured->size =
-        value_logical_size(part->key, result->type, result->value) + result->omitted_size;
+        value_logical_size(key_encode(&call->clients->arena, call->database, part->user),
+                           result->type, result->value) +
+        result->omitted_size;
     measured->expiry_ms = result->expiry_ms;
     part->value = (struct bytes){(const uint8_t *)measured, sizeof(*measured)};
 }

@@ -3,7 +3,7 @@
 #include "base/refbuf.h"
 #include "base/time_units.h"
 #include "redis/discovery/sentinel.h"
-#include "redis/pubsub/pubsub.h"
+#include "redis/pubsub/outbox.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
@@ -13,11 +13,22 @@
 #include "redis/session/output.h"
 #include "redis/session/pipeline.h"
 #include "redis/types/connection.h"
+#include "redis/types/program.h"
 
 /* The channel names of one query to peers. The limit on their number keeps the response small. */
 enum { NUMSUB_SIZE_MAX = 256 * 1024, NUMSUB_NAMES_MAX = 30000 };
 
 enum { BARRIER_RETRY_MS = 10 };
+
+/* The state of a command that changes more subscriptions than fit into a step. */
+struct long_change {
+    struct buf names;   /* In the format of command_args_pack. */
+    struct reader rest; /* Those that remain. */
+    uint32_t rest_count;
+    bool subscribes, ends_all;
+    struct pubsub *pubsub; /* It has reserved the room for `rest`, if the command subscribes. */
+    enum channel_kind kind;
+};
 
 /* Write one subscribe or unsubscribe confirmation, which is a push in RESP3. `name` is NULL if the
  * session had no subscription. */
@@ -62,9 +73,11 @@ static uint64_t subscribed_bytes_of(const struct session *session)
 static bool check_subscription_limits(struct invocation *in)
 {
     const struct pubsub *pubsub = pubsub_of(in->session);
-    const struct shared_resource patterns = {pubsub->counts[CHANNEL_PATTERN], PUBSUB_PATTERNS_MAX,
-                                             patterns_of};
-    const struct shared_resource memory = {pubsub->bytes, in->clients->options->pubsub_max_bytes,
+    const struct shared_resource patterns = {pubsub->counts[CHANNEL_PATTERN] +
+                                                 pubsub->reserved_patterns,
+                                             PUBSUB_PATTERNS_MAX, patterns_of};
+    const struct shared_resource memory = {pubsub->bytes + pubsub->reserved_bytes,
+                                           in->clients->options->pubsub_max_bytes,
                                            subscribed_bytes_of};
     uint64_t cost = 0;
 
@@ -93,16 +106,16 @@ static bool check_subscription_limits(struct invocation *in)
 }
 
 /* Return true if the confirmations of a command wait until the other nodes know of the change. */
-static bool awaits_peers(const struct invocation *in)
+static bool awaits_peers(const struct session *session)
 {
-    return in->session->listener_mode != LISTENER_SENTINEL &&
-           clients_view(in->clients)->members_count > 1;
+    return session->listener_mode != LISTENER_SENTINEL &&
+           clients_view(session->clients)->members_count > 1;
 }
 
 /* The first of several pipelined commands holds the replies of all, and awaits one barrier. */
 static void begin_confirmations(struct invocation *in)
 {
-    if (awaits_peers(in) && in->session->multi == NULL && call_is_oldest(in->call)) {
+    if (awaits_peers(in->session) && in->session->multi == NULL && call_is_oldest(in->call)) {
         output_hold(in->session, &in->call->args);
     }
     in->reply = call_reply_always(in->call);
@@ -110,8 +123,11 @@ static void begin_confirmations(struct invocation *in)
 
 bool pubsub_collects_confirmations(const struct session *session)
 {
-    return session->output.held != NULL &&
-           CONTAINER_OF(session->calls.list.next, struct call, link)->pending == 0;
+    if (session->output.held == NULL) {
+        return false;
+    }
+    const struct call *first = CONTAINER_OF(session->calls.list.next, struct call, link);
+    return first->pending == 0 && first->state == NULL;
 }
 
 /* `answer` is NULL if too many operations were in flight to start the barrier. */
@@ -136,20 +152,20 @@ void pubsub_await_peers(struct call *call)
                     on_confirmed, NULL /* busy */);
 }
 
-static enum run end_confirmations(struct invocation *in)
+static void end_confirmations(struct call *call)
 {
-    if (in->reply.buf != &in->call->args) {
-        if (in->session->output.held == NULL && (in->session->multi == NULL || !awaits_peers(in))) {
-            pubsub_confirm(in->session);
+    struct session *session = call->session;
+
+    if (session->output.held != &call->args) {
+        if (session->output.held == NULL && (session->multi == NULL || !awaits_peers(session))) {
+            pubsub_confirm(session);
         }
-        return RUN_REPLIED;
-    }
-    if (in->session->input.has_more) {
-        call_sleep(in->call, in->clients->now.ns, pubsub_await_peers);
+        call_finish(call);
+    } else if (session->input.has_more) {
+        call_sleep(call, call->clients->now.ns, pubsub_await_peers);
     } else {
-        pubsub_await_peers(in->call);
+        pubsub_await_peers(call);
     }
-    return RUN_STARTED;
 }
 
 /* The unconfirmed subscriptions are the newest of their kinds. */
@@ -178,56 +194,172 @@ bool pubsub_hold_exec(struct call *call)
     return true;
 }
 
-enum run run_subscribe(struct invocation *in)
+static void change_one(struct call *call, struct reply *reply, bool subscribes, struct bytes name)
+{
+    struct session *session = call->session;
+    enum channel_kind kind = call->command->variant;
+
+    if (subscribes) {
+        pubsub_subscribe(session, kind, name);
+        sentinel_on_subscribe(session, name);
+    } else {
+        pubsub_unsubscribe(session, kind, name);
+    }
+    reply_confirmation(reply, call->command->name, &name, count_of(session, kind));
+    clients_charge(call->clients, PUBSUB_CHANGE_WORK, 2 * name.size);
+}
+
+/* End the session's oldest subscription. Return false if it has none. */
+static bool end_oldest(struct call *call, struct reply *reply)
+{
+    const struct topic *topic = pubsub_first(call->session, call->command->variant);
+
+    if (topic != NULL) {
+        struct bytes name = {topic->name, topic->size};
+        change_one(call, reply, false /* subscribes */,
+                   arena_copy_bytes(&call->clients->arena, name));
+    }
+    return topic != NULL;
+}
+
+/* Give up the room that has been reserved for so many names, with so many bytes in packed form. */
+static void unreserve(const struct long_change *change, uint32_t count, size_t packed_size)
+{
+    if (change->subscribes) {
+        change->pubsub->reserved_bytes -= count * pubsub_cost(BYTES_LITERAL("")) + packed_size;
+        change->pubsub->reserved_patterns -= change->kind == CHANNEL_PATTERN ? count : 0;
+    }
+}
+
+static void release_change(struct call *call)
+{
+    struct long_change *change = call->state;
+
+    unreserve(change, change->rest_count, reader_left(&change->rest));
+    buf_release(&change->names);
+}
+
+/* Change the next subscription. Return false if none remains. */
+static bool change_following(struct call *call, struct reply *reply)
+{
+    struct long_change *change = call->state;
+
+    if (change->rest_count == 0) {
+        return change->ends_all && end_oldest(call, reply);
+    }
+    struct bytes name = reader_bytes(&change->rest, reader_be32(&change->rest));
+    change->rest_count--;
+    unreserve(change, 1, sizeof(uint32_t) + name.size);
+    change_one(call, reply, change->subscribes, name);
+    return true;
+}
+
+static void continue_change(struct call *call)
+{
+    if (call->session == NULL) {
+        call_finish(call);
+        return;
+    }
+    struct reply reply = call_reply_always(call);
+    while (change_following(call, &reply)) {
+        if (clients_event_is_long(call->clients)) {
+            call_yield(call, continue_change);
+            return;
+        }
+    }
+    (void)call_set_state(call, NULL, NULL);
+    end_confirmations(call);
+}
+
+static void begin_long_change(struct invocation *in, bool subscribes)
+{
+    struct long_change *change = mem_alloc(sizeof(*change));
+
+    *change = (struct long_change){.rest_count = in->argc - 1,
+                                   .subscribes = subscribes,
+                                   .ends_all = in->argc == 1,
+                                   .pubsub = pubsub_of(in->session),
+                                   .kind = in->command->variant};
+    buf_init(&change->names, CLIENTS_BUF_SIZE_MAX);
+    command_args_pack(&change->names, in->argv + 1, in->argc - 1);
+    change->rest = reader_of(buf_bytes(&change->names));
+    if (subscribes) {
+        change->pubsub->reserved_bytes +=
+            change->rest_count * pubsub_cost(BYTES_LITERAL("")) + change->names.size;
+        change->pubsub->reserved_patterns += change->kind == CHANNEL_PATTERN ? in->argc - 1 : 0;
+    }
+    (void)call_set_state(in->call, change, release_change);
+    call_yield(in->call, continue_change);
+}
+
+bool pubsub_is_long_change(const struct session *session, const struct command *command,
+                           uint32_t argc)
+{
+    enum { SHORT_COUNT_MAX = 8 * 1024 };
+    bool ends_all = command->run == run_unsubscribe && argc == 1;
+
+    return (ends_all ? session->subscriptions.counts[command->variant] : argc) > SHORT_COUNT_MAX;
+}
+
+static enum run change_subscriptions(struct invocation *in, bool subscribes)
 {
     enum channel_kind kind = in->command->variant;
 
-    if (!check_subscription_limits(in)) {
-        return RUN_REPLIED;
-    }
     begin_confirmations(in);
-    for (uint32_t i = 1; i < in->argc; i++) {
-        pubsub_subscribe(in->session, kind, in->argv[i]);
-        sentinel_on_subscribe(in->session, in->argv[i]);
-        reply_confirmation(&in->reply, in->command->name, &in->argv[i],
-                           count_of(in->session, kind));
+    if (pubsub_is_long_change(in->session, in->command, in->argc)) {
+        begin_long_change(in, subscribes);
+        return RUN_STARTED;
     }
-    return end_confirmations(in);
+    for (uint32_t i = 1; i < in->argc; i++) {
+        change_one(in->call, &in->reply, subscribes, in->argv[i]);
+    }
+    if (in->argc == 1) {
+        if (pubsub_first(in->session, kind) == NULL) {
+            reply_confirmation(&in->reply, in->command->name, NULL, count_of(in->session, kind));
+        }
+        while (end_oldest(in->call, &in->reply)) {
+        }
+    }
+    end_confirmations(in->call);
+    return RUN_STARTED;
+}
+
+enum run run_subscribe(struct invocation *in)
+{
+    return check_subscription_limits(in) ? change_subscriptions(in, true /* subscribes */)
+                                         : RUN_REPLIED;
 }
 
 enum run run_unsubscribe(struct invocation *in)
 {
-    enum channel_kind kind = in->command->variant;
-    const struct topic *topic;
-
-    begin_confirmations(in);
-    for (uint32_t i = 1; i < in->argc; i++) {
-        pubsub_unsubscribe(in->session, kind, in->argv[i]);
-        reply_confirmation(&in->reply, in->command->name, &in->argv[i],
-                           count_of(in->session, kind));
-    }
-    if (in->argc > 1) {
-        return end_confirmations(in);
-    }
-    if (pubsub_first(in->session, kind) == NULL) {
-        reply_confirmation(&in->reply, in->command->name, NULL, count_of(in->session, kind));
-    }
-    while ((topic = pubsub_first(in->session, kind)) != NULL) {
-        struct bytes name =
-            arena_copy_bytes(&in->clients->arena, (struct bytes){topic->name, topic->size});
-        pubsub_unsubscribe(in->session, kind, name);
-        reply_confirmation(&in->reply, in->command->name, &name, count_of(in->session, kind));
-    }
-    return end_confirmations(in);
+    return change_subscriptions(in, false /* subscribes */);
 }
 
+/* call->args has the reply. */
 static void on_delivered(struct call *call, const void *answer)
 {
-    struct reply reply = call_reply(call);
-
     (void)answer;
-    reply_integer(&reply, (int64_t)be64_at(call->args.data));
+    call_reply_encoded(call, buf_bytes(&call->args));
     call_finish(call);
+}
+
+static void await_delivery(struct call *call, const struct publisher *publisher)
+{
+    if (pubsub_must_wait(publisher)) {
+        operation_await_barrier(call, pubsub_barrier(publisher), on_delivered);
+    } else {
+        on_delivered(call, NULL);
+    }
+}
+
+static void on_published(struct call *call, struct bytes results, const struct publisher *publisher)
+{
+    struct reader in = reader_of(results);
+    struct program_result result;
+
+    (void)program_next_result(&in, &result);
+    buf_put_bytes(&call->args, result.reply);
+    await_delivery(call, publisher);
 }
 
 enum run run_publish(struct invocation *in)
@@ -241,6 +373,16 @@ enum run run_publish(struct invocation *in)
                                 &(struct txn_result){.outcome = OUTCOME_CLIENT_LEFT});
         return RUN_REPLIED;
     }
+    if (!outbox_is_empty(in->clients)) {
+        outbox_publish_effect(in->clients,
+                              (struct outgoing){.call = in->call, .on_end = on_published},
+                              &(struct side_effect){.kind = EFFECT_PUBLISH,
+                                                    .tag = in->command->variant == CHANNEL_SHARD,
+                                                    .number = 1,
+                                                    .first = in->argv[1],
+                                                    .second = in->argv[2]});
+        return RUN_STARTED;
+    }
     struct publication publication = {
         .kind = in->command->variant, .channel = in->argv[1], .message = in->argv[2]};
     if (publication.channel.size + publication.message.size > PUBLICATION_LARGE_SIZE) {
@@ -250,17 +392,15 @@ enum run run_publish(struct invocation *in)
         pubsub_begin(in->clients, in->session, (struct publication_order){0});
     pubsub_add(&publisher, &publication);
     pubsub_end(&publisher);
-    uint64_t receivers =
-        publisher.last_receivers + pubsub_count_elsewhere(&publisher, &publication);
+    uint64_t receivers = publisher.is_held
+                             ? pubsub_count_receivers(in->clients, publication.kind,
+                                                      publication.channel, true /* is_local */)
+                             : publisher.last_receivers;
+    receivers += pubsub_count_elsewhere(&publisher, &publication);
     refbuf_release(publication.share);
-    if (!pubsub_must_wait(&publisher)) {
-        in->reply =
-            call_reply(in->call); /* A subscribed publisher has received its own message first. */
-        reply_integer(&in->reply, (int64_t)receivers);
-        return RUN_REPLIED;
-    }
-    buf_put_be64(&in->call->args, receivers);
-    operation_await_barrier(in->call, pubsub_barrier(&publisher), on_delivered);
+    reply_integer(&(struct reply){.buf = &in->call->args, .resp = in->call->resp},
+                  (int64_t)receivers);
+    await_delivery(in->call, &publisher);
     return RUN_STARTED;
 }
 

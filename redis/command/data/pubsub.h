@@ -35,3 +35,7 @@ bool pubsub_hold_exec(struct call *call);
 /* Wait until no node omits a message for the session's subscriptions. Then send its delayed output
  * and finish `call`, possibly before this function returns. */
 void pubsub_await_peers(struct call *call);
+/* Return true if a request changes so many subscriptions that it takes several steps of the loop.
+ * It must then be the only call of its session. */
+bool pubsub_is_long_change(const struct session *session, const struct command *command,
+                           uint32_t argc);

@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "redis/pubsub/keyspace_events.h"
+#include "redis/pubsub/outbox.h"
 #include "redis/pubsub/pubsub.h"
 #include "redis/rdb/scalar.h"
 #include "redis/types/effects.h"
@@ -56,7 +57,6 @@ struct purge_result purge_on_result(struct clients *clients, const struct txn_re
     struct program_output parsed;
     struct program_result result;
     struct side_effect effect;
-    struct publisher publisher = pubsub_begin(clients, NULL, outcome->publication);
 
     if (!program_output_parse(outcome->output, &parsed) || parsed.outcome != PROGRAM_RAN) {
         return purged;
@@ -66,14 +66,13 @@ struct purge_result purge_on_result(struct clients *clients, const struct txn_re
         for (struct reader in = reader_of(result.effects); effects_next(&in, &effect);) {
             if (effect.kind == EFFECT_EVENT) {
                 purged.evicted_count += effect.number == NOTIFY_EVICTED;
-                keyspace_events_publish(&publisher, (uint32_t)effect.number, effect.first,
-                                        effect.tag, effect.second);
             } else if (effect.kind == EFFECT_EXPIRED_FIELDS) {
                 clients->stats.expired_fields += effect.number;
             }
         }
         purged.has_more = bytes_equal(result.reply, BYTES_LITERAL(":1\r\n"));
     }
-    pubsub_end(&publisher);
+    outbox_publish(clients,
+                   &(struct outgoing){.results = parsed.body, .order = outcome->publication});
     return purged;
 }

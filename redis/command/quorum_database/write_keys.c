@@ -17,6 +17,7 @@ static void drop_duplicates(struct clients *clients, struct fanout *fanout)
     uint32_t kept = 0;
 
     map_init(&seen);
+    map_reserve(&seen, fanout->parts_count);
     for (uint32_t i = 0; i < fanout->parts_count; i++) {
         struct fanout_part *part = fanout->parts + i;
         /* Hash collisions are resolved by linear probing. */

@@ -1,6 +1,8 @@
 /* redis/types/generic/convergent.c - runs a command on a convergent hash, set or sorted set. */
 #include "redis/types/generic/convergent.h"
 
+#include "base/hash.h"
+#include "base/map.h"
 #include "quorum/record/object.h"
 #include "redis/types/generic/type_table.h"
 #include "redis/types/program.h"
@@ -13,6 +15,9 @@ enum {
     SLICES_MAX = 1024,          /* Of data_charge; several times what the largest value takes. */
 };
 
+#define ADVICE_COLLECTION_SIZE                                                                     \
+    "split it into several keys, or use a linearizable database; nothing was applied"
+
 /* The state of one call of convergent_execute. */
 struct merged_run {
     const struct edit_input *input;
@@ -23,6 +28,10 @@ struct merged_run {
     struct bytes *loaded;       /* The names of those elements. */
     size_t loaded_count;
     struct edit_change *changes;
+    struct data_written written;
+    size_t counted_count;  /* The written names that certainly_exceeds_size has seen, */
+    struct map counted;    /* the hashes of the distinct ones, */
+    uint64_t counted_size; /* and the least size of their elements. */
 };
 
 static uint64_t size_of(struct elements_item item)
@@ -128,15 +137,13 @@ static void check_size(struct data_call *call, const struct merged_run *run, uin
 
     if (size > size_max && size > run->size) {
         data_abort(call->context,
-                   bytes_of(arena_printf(
-                       data_arena(call),
-                       "ERR the collection would have %" PRIu64 " bytes, but %s is %" PRIu64
-                       "; split it into several keys, or use a linearizable database; nothing was "
-                       "applied",
-                       size,
-                       restores ? "the limit of RESTORE in a quorum database"
-                                : "quorum-collection-max-bytes",
-                       size_max)));
+                   bytes_of(arena_printf(data_arena(call),
+                                         "ERR the collection would have %" PRIu64
+                                         " bytes, but %s is %" PRIu64 "; " ADVICE_COLLECTION_SIZE,
+                                         size,
+                                         restores ? "the limit of RESTORE in a quorum database"
+                                                  : "quorum-collection-max-bytes",
+                                         size_max)));
     }
 }
 
@@ -223,7 +230,6 @@ static void run_merged(struct data_call *call)
     struct data_context *context = call->context;
     struct merged_run *run = context->host.context;
     const struct command *command = call->command;
-    struct data_written written = {0};
 
     if (run->has_run || (run->edit != NULL && command->run_in_quorum_database == NULL)) {
         data_abort(context, BYTES_LITERAL("ERR the coordinating node cannot run this command in a "
@@ -233,14 +239,28 @@ static void run_merged(struct data_call *call)
     run->has_run = true;
     load(call, run, name);
     if (run->edit != NULL && !command->traits.reporting.restore) {
-        written.names = data_alloc_array(call, call->argc, sizeof(*written.names));
-        context->written = &written;
+        run->written.names = data_alloc_array(call, call->argc, sizeof(struct bytes));
+        context->written = &run->written;
     }
     command->apply(call);
     context->written = NULL;
     if (run->edit != NULL && call->reply->buf->data[context->reply_start] != '-') {
-        build_edit(call, run, name, written);
+        build_edit(call, run, name, run->written);
     }
+}
+
+/* Return true if the elements that a command has written so far make check_size fail. An edit
+ * cannot yield to the event loop, so it must not first build a collection of a million elements. */
+static bool certainly_exceeds_size(struct merged_run *run, const struct options *options,
+                                   uint64_t seed)
+{
+    for (; run->counted_count < run->written.count; run->counted_count++) {
+        struct bytes name = run->written.names[run->counted_count];
+        if (map_set(&run->counted, hash_seeded(name, seed), run) == NULL) {
+            run->counted_size += size_of((struct elements_item){.name = name});
+        }
+    }
+    return run->counted_size > MAX(options->quorum_collection_max_bytes, run->size);
 }
 
 void convergent_execute(const struct data_host *host, const struct edit_input *input, uint64_t seed,
@@ -255,17 +275,25 @@ void convergent_execute(const struct data_host *host, const struct edit_input *i
                                   .context = &run};
     size_t output_max = edit == NULL ? READ_OUTPUT_MAX : VALUE_RECORD_MAX;
     enum txn_execution state = TXN_EXECUTION_YIELD;
+    bool exceeds_size = false;
     struct prng prng;
 
     prng_init(&prng, seed);
     struct txn_view *view = txn_view_new(
         &(struct txn_view_options){.now_ms = input->now_ms, .hash_seed = seed, .prng = &prng});
-    for (unsigned i = 0;
-         state == TXN_EXECUTION_YIELD && i < SLICES_MAX && output->size <= output_max; i++) {
+    for (unsigned i = 0; state == TXN_EXECUTION_YIELD && i < SLICES_MAX &&
+                         output->size <= output_max && !exceeds_size;
+         i++) {
         state = program_execute(&own, input->program, view, output);
+        exceeds_size =
+            state == TXN_EXECUTION_YIELD && certainly_exceeds_size(&run, host->options, seed);
     }
     txn_view_free(view);
-    if (output->size > output_max || state == TXN_EXECUTION_YIELD) {
+    map_release(&run.counted);
+    if (exceeds_size) {
+        program_output_abort(output, "ERR the collection would have more bytes than "
+                                     "quorum-collection-max-bytes; " ADVICE_COLLECTION_SIZE);
+    } else if (output->size > output_max || state == TXN_EXECUTION_YIELD) {
         state = TXN_EXECUTION_ABORT;
         program_output_abort(
             output, run.has_run ? "ERR the command or its reply is too large for a quorum "

@@ -56,7 +56,7 @@ def only_bytes_and_memory_limit_the_arguments(cluster):
     with cluster[2].connect(120) as client:
         check_equal(client.call("RPUSH", "many", *[""] * 1100000), 1100000, "RPUSH")
         check_equal(client.call("CONFIG", "SET", "maxmemory-clients", "16mb"), "OK", "CONFIG SET")
-        reply = client.call("EXISTS", *["k"] * 100000)
+        reply = client.call("EXISTS", *["k"] * 200000)
         check("more memory than three quarters" in str(reply), f"EXISTS: {reply}")
         reply = client.call("RF.WITH", "CONSISTENCY", "quorum", "EXISTS", *["k"] * 100000)
         check("more memory than three quarters" in str(reply), f"EXISTS key by key: {reply}")

@@ -403,7 +403,83 @@ TEST(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass)
     cluster_release(&cluster);
 }
 
-UNIT_MAIN(a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass,
+enum { SUBSCRIBERS = 150, MESSAGES = 1500 };
+
+/* By the id of a subscriber: the number of its last message. */
+static unsigned last_numbers[2 * SUBSCRIBERS + 8];
+
+static bool count_messages(struct cluster *unused, unsigned index, struct effect *effect)
+{
+    const struct effect_client_send *send = &effect->client_send;
+
+    (void)unused;
+    if (effect->type != EFFECT_CLIENT_SEND || send->message_size == 0) {
+        return true;
+    }
+    if (iteration_ns[index] != cluster.now_ns) {
+        iteration_ns[index] = cluster.now_ns;
+        records_counts[index] = 0;
+    }
+    records_counts[index]++;
+    records_max = MAX(records_max, records_counts[index]);
+    int64_t number = 0;
+    if (send->id >= ARRAY_COUNT(last_numbers) ||
+        !bytes_to_i64((struct bytes){send->bytes.data + send->bytes.size - 7, 5}, &number) ||
+        number != 10000 + ++last_numbers[send->id]) {
+        ck_abort_msg("client %" PRIu64 " got message %" PRId64 " out of order", send->id, number);
+    }
+    return true;
+}
+
+TEST(the_messages_of_two_writers_are_delivered_in_slices_and_in_the_order_of_their_commits)
+{
+    const struct bytes script =
+        BYTES_LITERAL("EVAL \"local first = 10000 + 1500 * (redis.call('INCR', KEYS[1]) - 1) "
+                      "for i = 1, 1500 do redis.call('PUBLISH', 'c', first + i) end\" 1 k\r\n");
+    unsigned complete_count = 0;
+
+    start(16);
+    for (unsigned i = 0; i < 2 * SUBSCRIBERS; i++) {
+        cluster_send(&cluster, i % 2, cluster_connect(&cluster, i % 2, LISTENER_STANDALONE),
+                     BYTES_LITERAL("SUBSCRIBE c\r\n"));
+    }
+    cluster_run(&cluster, 500 * NS_PER_MS);
+    cluster.hooks.effect = count_messages;
+    records_max = 0;
+    cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE), script);
+    cluster_send(&cluster, 2, cluster_connect(&cluster, 2, LISTENER_STANDALONE), script);
+    cluster_run(&cluster, 500 * NS_PER_MS);
+    for (size_t id = 0; id < ARRAY_COUNT(last_numbers); id++) {
+        complete_count += last_numbers[id] == 2 * MESSAGES;
+    }
+    ck_assert_uint_eq(complete_count, (uint64_t)2 * SUBSCRIBERS);
+    ck_assert_uint_le(records_max, SUBSCRIBERS * MESSAGES / 3);
+    cluster_release(&cluster);
+}
+
+TEST(a_command_whose_keys_are_declared_in_several_runs_uses_them_all)
+{
+    enum { COUNT = 10000 };
+    struct buf request;
+
+    start(16);
+    buf_init(&request, SIZE_MAX);
+    buf_printf(&request, "*%d\r\n$4\r\nMSET\r\n", 1 + 2 * COUNT);
+    for (int key = 0; key < COUNT; key++) {
+        buf_printf(&request, "$4\r\n%04d\r\n$20\r\n%020d\r\n", key, key);
+    }
+    cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
+                 buf_bytes(&request));
+    buf_release(&request);
+    cluster_run(&cluster, 500 * NS_PER_MS);
+    ck_assert_int_eq(cluster_call(&cluster, 1, 0, "DBSIZE").integer, COUNT);
+    ck_assert_uint_le(records_max, 512);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(the_messages_of_two_writers_are_delivered_in_slices_and_in_the_order_of_their_commits,
+          a_command_whose_keys_are_declared_in_several_runs_uses_them_all,
+          a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass,
           no_transaction_holds_a_read_only_key_beyond_the_limit,
           the_wait_for_a_commit_gives_no_time_to_the_holder_of_a_read_only_key,
           a_large_commit_reserves_its_keys_only_while_a_node_may_run_2_2,

@@ -331,6 +331,12 @@ TEST(a_user_cannot_use_up_the_subscriptions)
     use_up(fake, "PSUBSCRIBE");
     ck_assert_uint_eq(fake->clients->pubsub->counts[CHANNEL_PATTERN], PUBSUB_PATTERNS_MAX / 2);
     fake_ask(fake, APP, "PUNSUBSCRIBE");
+    while (fake->clients->pubsub->bytes > 0) { /* So many patterns take several steps. */
+        fake->now.ns++;
+        timers_run(fake->clients->timers, fake->now);
+    }
+    fake->now.ns++;
+    timers_run(fake->clients->timers, fake->now);
     fake->options.pubsub_max_bytes = 1 << 20;
     use_up(fake, "SUBSCRIBE");
     ck_assert_uint_le(fake->clients->pubsub->bytes, 1 << 19);

@@ -218,7 +218,323 @@ TEST(randomkey_samples_a_slot_that_holds_all_keys)
 }
 END_TEST
 
-UNIT_MAIN(an_expensive_pattern_disconnects_only_its_subscriber,
+/* ---- Long requests ---- */
+
+/* Run the timers that are due at once, each time as a new step. Return the number of steps, and
+ * check that none of them has done much more than its share of work. */
+static unsigned run_steps(struct fake *fake)
+{
+    unsigned count = 0;
+
+    for (; timers_deadline_ns(fake->clients->timers) <= fake->now.ns + 1; count++) {
+        uint64_t work = fake->clients->work;
+        fake->now.ns++;
+        timers_run(fake->clients->timers, fake->now);
+        ck_assert_uint_le(fake->clients->work - work, 2 * (uint64_t)CLIENTS_STEP_WORK);
+    }
+    return count;
+}
+
+/* Make the next step begin with `left` units of work to spare. */
+static void begin_step_with(struct fake *fake, uint64_t left)
+{
+    fake->now.ns++;
+    clients_set_now(fake->clients, fake->now);
+    clients_charge(fake->clients, CLIENTS_STEP_WORK - left, 0);
+}
+
+/* Send a command whose words are `name`, and the numbers below `count` modulo `distinct_count`. */
+static void send_numbers(struct fake *fake, uint64_t client, const char *name, unsigned count,
+                         unsigned distinct_count)
+{
+    struct buf request;
+
+    buf_init(&request, SIZE_MAX);
+    buf_printf(&request, "*%u\r\n$%zu\r\n%s\r\n", count + 1, strlen(name), name);
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(&request, "$7\r\n%07u\r\n", i % distinct_count);
+    }
+    fake_send_bytes(fake, client, buf_bytes(&request));
+    buf_release(&request);
+}
+
+TEST(too_many_keys_are_refused_before_all_are_read)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->options.txn_keys_max = 1000;
+    send_numbers(fake, 1, "EXISTS", 25000, 25000);
+    expect_error(fake_read(fake, 1), "txn-max-keys");
+    ck_assert_uint_eq(fake->transactions, 0);
+    ck_assert_uint_le(fake->clients->work, 100000);
+    send_numbers(fake, 1, "EXISTS", 25000, 1000); /* Only distinct keys count. */
+    ck_assert_str_eq(fake_read(fake, 1), ":0\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(keys_that_exceed_the_budget_are_refused_before_they_are_copied)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->options.clients_max_bytes = 4 << 20;
+    send_numbers(fake, 1, "EXISTS", 50000, 1);
+    expect_error(fake_read(fake, 1), "three quarters of maxmemory-clients");
+    ck_assert_uint_eq(fake->clients->work, 0);
+    send_numbers(fake, 1, "EXISTS", 25000, 25000);
+    expect_error(fake_read(fake, 1), "three quarters of maxmemory-clients");
+    ck_assert_uint_eq(fake->transactions, 0);
+    send_numbers(fake, 1, "EXISTS", 25000, 1000);
+    ck_assert_str_eq(fake_read(fake, 1), ":0\r\n");
+    ck_assert_uint_eq(fake->budget.claimed, 0);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_long_list_of_keys_is_read_in_slices)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "SET 0000007 v", "+OK\r\n");
+    fake->transactions = 0;
+    send_numbers(fake, 1, "EXISTS", 200000, 100);
+    ck_assert_uint_eq(fake->transactions, 0);
+    ck_assert_uint_ge(run_steps(fake), 2);
+    ck_assert_str_eq(fake_read(fake, 1), ":2000\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+/* Return a node on which the user `app` of client 2 has queued two writes. */
+static struct fake *fake_with_queue(void)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "ACL SETUSER app on nopass +@all ~a ~b", "+OK\r\n");
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    expect_of(fake, 2, "AUTH app x", "+OK\r\n");
+    expect_of(fake, 2, "MULTI", "+OK\r\n");
+    expect_of(fake, 2, "INCR a", "+QUEUED\r\n");
+    expect_of(fake, 2, "INCR b", "+QUEUED\r\n");
+    begin_step_with(fake, 0);
+    expect_of(fake, 2, "EXEC", "");
+    return fake;
+}
+
+TEST(exec_checks_its_queue_in_slices)
+{
+    struct fake *fake = fake_with_queue();
+
+    run_steps(fake);
+    ck_assert_str_eq(fake_read(fake, 2), "*2\r\n:1\r\n:1\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(exec_checks_its_queue_again_if_the_user_changes_between_slices)
+{
+    struct fake *fake = fake_with_queue();
+
+    expect(fake, "ACL SETUSER app resetkeys ~b", "+OK\r\n");
+    run_steps(fake);
+    expect_error(fake_read(fake, 2), "NOPERM");
+    expect(fake, "EXISTS a b", ":0\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_reply_above_the_output_limit_becomes_an_error)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->options.client_output_max_bytes = 10000;
+    ck_assert_uint_eq(strlen(ask_repeated(fake, 1, "ECHO ", "x", 9991, "")), 10000);
+    expect_error(ask_repeated(fake, 1, "ECHO ", "x", 9992, ""), "client-output-max-bytes");
+    ask_repeated(fake, 1, "SET k ", "x", 9992, "");
+    expect_error(fake_ask(fake, 1, "GET k"), "client-output-max-bytes");
+    expect(fake, "MULTI", "+OK\r\n");
+    expect(fake, "INCR n", "+QUEUED\r\n");
+    for (unsigned i = 0; i < 3; i++) {
+        ask_repeated(fake, 1, "ECHO ", "x", 4000, "");
+    }
+    expect_error(fake_ask(fake, 1, "EXEC"), "has taken effect");
+    expect(fake, "GET n", "$1\r\n1\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+/* ---- Messages and monitors ---- */
+
+#define MESSAGE(channel_size, channel, text)                                                       \
+    "*3\r\n$7\r\nmessage\r\n$" #channel_size "\r\n" channel "\r\n$1\r\n" text "\r\n"
+
+TEST(the_messages_of_a_transaction_are_published_in_slices_and_keep_their_place)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
+    fake_ask(fake, 2, "SUBSCRIBE c");
+    fake_send(fake, 1, "MULTI\r\nPUBLISH c 1\r\nINCR n\r\nPUBLISH none 2\r\nPUBLISH c 3\r\n");
+    begin_step_with(fake, 0);
+    expect(fake, "EXEC", "");
+    expect_of(fake, 3, "PUBLISH c 4", "");
+    ck_assert_uint_eq(fake->published, 0);
+    run_steps(fake);
+    ck_assert_str_eq(fake_read(fake, 1), "*4\r\n:1\r\n:1\r\n:0\r\n:1\r\n");
+    ck_assert_str_eq(fake_read(fake, 3), ":1\r\n");
+    ck_assert_str_eq(fake_read(fake, 2),
+                     MESSAGE(1, "c", "1") MESSAGE(1, "c", "3") MESSAGE(1, "c", "4"));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_write_with_few_events_does_not_wait_for_them)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    unsigned count = 0;
+
+    fake->options.notify_events = NOTIFY_KEYEVENT | NOTIFY_STRING;
+    begin_step_with(fake, 0);
+    while (strlen(fake_ask(fake, 1, count % 2 == 0 ? "SET k 1" : "INCR k")) > 0) {
+        ck_assert_uint_lt(++count, 10000);
+    }
+    ck_assert_uint_gt(count, 1000); /* The outbox is full. */
+    ck_assert_uint_eq(fake->published, 0);
+    run_steps(fake);
+    ck_assert_uint_gt(strlen(fake_read(fake, 1)), 0);
+    ck_assert_uint_eq(fake->published, count + 1);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_script_with_many_messages_and_subscribers_takes_many_steps)
+{
+    enum { SUBSCRIBERS = 100, MESSAGES = 3000 };
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    for (uint64_t i = 2; i < 2 + SUBSCRIBERS; i++) {
+        fake_open(fake, i, LISTENER_STANDALONE);
+        fake_ask(fake, i, "SUBSCRIBE c");
+    }
+    expect(fake, "EVAL \"for i = 1, 3000 do redis.call('PUBLISH', 'c', 'm') end return 1\" 0", "");
+    ck_assert_uint_lt(fake->pushed, SUBSCRIBERS * MESSAGES / 3);
+    ck_assert_uint_ge(run_steps(fake), 3);
+    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+    ck_assert_uint_eq(fake->pushed, (uint64_t)SUBSCRIBERS * MESSAGES);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_late_message_disconnects_only_those_that_make_it_expensive)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct publication message = {.channel = BYTES_LITERAL("c"), .message = BYTES_LITERAL("m")};
+
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake_ask(fake, 1, "SUBSCRIBE c");
+    send_numbers(fake, 2, "PSUBSCRIBE", 5000, 5000);
+    clients_on_published(fake->clients, fake->now, &message);
+    ck_assert(!fake->of[2].closed);
+    message.is_late = true;
+    clients_on_published(fake->clients, fake->now, &message);
+    ck_assert(fake->of[2].closed);
+    ck_assert_str_eq(fake_read(fake, 1), MESSAGE(1, "c", "m") MESSAGE(1, "c", "m"));
+    fake_free(fake);
+}
+END_TEST
+
+static void expect_end(struct fake *fake, uint64_t client, const char *end)
+{
+    struct buf *out = &fake->of[client].out;
+
+    ck_assert_uint_ge(out->size, strlen(end));
+    ck_assert_mem_eq(out->data + out->size - strlen(end), end, strlen(end));
+    buf_clear(out);
+}
+
+TEST(many_subscriptions_are_changed_in_slices)
+{
+    enum { COUNT = 60000 };
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    const struct pubsub *pubsub = fake->clients->pubsub;
+
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    send_numbers(fake, 2, "PSUBSCRIBE", COUNT, COUNT);
+    fake_send(fake, 2, "PING\r\n");
+    send_numbers(fake, 1, "PSUBSCRIBE", COUNT,
+                 COUNT); /* The first command has reserved its room. */
+    expect_error(fake_read(fake, 1), "at most 100000 subscribed patterns");
+    ck_assert_uint_ge(run_steps(fake), 3);
+    expect_end(fake, 2, "0059999\r\n:60000\r\n*2\r\n$4\r\npong\r\n$0\r\n\r\n");
+    ck_assert_uint_eq(pubsub->reserved_bytes + pubsub->reserved_patterns, 0);
+    fake_send(fake, 2, "PUNSUBSCRIBE\r\n");
+    ck_assert_uint_ge(run_steps(fake), 3);
+    expect_end(fake, 2, "0059999\r\n:0\r\n");
+
+    send_numbers(fake, 2, "SUBSCRIBE", COUNT, COUNT);
+    run_steps(fake);
+    clients_on_closed(fake->clients, fake->now, 2);
+    ck_assert_uint_gt(pubsub->bytes, 0);
+    fake_send(fake, 1, "PUBLISH 0059999 m\r\n");
+    ck_assert_uint_ge(run_steps(fake), 2);
+    ck_assert_str_eq(fake_read(fake, 1), ":0\r\n");
+    ck_assert_uint_eq(pubsub->bytes, 0);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(many_subscribers_share_a_long_message)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    for (uint64_t i = 2; i < 20; i++) {
+        fake_open(fake, i, LISTENER_STANDALONE);
+        fake_ask(fake, i, i == 2 ? "HELLO 3" : "PING");
+        fake_ask(fake, i, "SUBSCRIBE c");
+    }
+    ck_assert_str_eq(ask_repeated(fake, 1, "PUBLISH c ", "m", 50000, ""), ":18\r\n");
+    ck_assert_uint_lt(fake->kept.used, 1000);
+    for (uint64_t i = 2; i < 20; i++) {
+        const char *head = "3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$50000\r\n";
+        const char *text = fake_read(fake, i);
+        ck_assert_int_eq(text[0], i == 2 ? '>' : '*');
+        ck_assert_mem_eq(text + 1, head, strlen(head));
+        ck_assert_str_eq(text + 1 + strlen(head) + 49999, "m\r\n");
+    }
+    fake_free(fake);
+}
+END_TEST
+
+TEST(the_lines_of_a_monitored_script_are_produced_in_slices)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    expect_of(fake, 2, "MONITOR", "+OK\r\n");
+    expect(fake,
+           "EVAL \"for i = 1, 12 do redis.call('SET', 'k', string.rep('\\\\200', 500000)) end "
+           "return 1\" 0",
+           "");
+    ck_assert_uint_ge(run_steps(fake), 2);
+    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+    ck_assert_uint_eq(fake->of[2].out.size / (500000 * strlen("\\xc8")), 12);
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(many_subscriptions_are_changed_in_slices, too_many_keys_are_refused_before_all_are_read,
+          keys_that_exceed_the_budget_are_refused_before_they_are_copied,
+          a_long_list_of_keys_is_read_in_slices, exec_checks_its_queue_in_slices,
+          exec_checks_its_queue_again_if_the_user_changes_between_slices,
+          a_reply_above_the_output_limit_becomes_an_error,
+          the_messages_of_a_transaction_are_published_in_slices_and_keep_their_place,
+          a_write_with_few_events_does_not_wait_for_them,
+          a_script_with_many_messages_and_subscribers_takes_many_steps,
+          a_late_message_disconnects_only_those_that_make_it_expensive,
+          many_subscribers_share_a_long_message,
+          the_lines_of_a_monitored_script_are_produced_in_slices,
+          an_expensive_pattern_disconnects_only_its_subscriber,
           many_patterns_share_the_budget_of_a_message, a_burst_of_messages_shares_a_budget,
           commands_refuse_an_expensive_pattern, acl_rules_and_checks_are_bounded,
           a_command_of_many_keys_yields, monitor_truncates_a_long_command,

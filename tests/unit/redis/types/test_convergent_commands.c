@@ -81,5 +81,43 @@ TEST(malformed_elements_are_reported)
 }
 END_TEST
 
-UNIT_MAIN(an_edit_has_only_the_members_that_the_command_has_written,
+/* Run an SADD of `count` members, of which `distinct_count` differ. Return true if it is refused
+ * before the size of its result is known. */
+static bool is_refused_early(uint32_t count, uint32_t distinct_count)
+{
+    struct world *world = world_new();
+    struct program_output output;
+    struct edit edit = {0};
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    struct bytes *argv = ARENA_ARRAY(&arena, struct bytes, 2 + count);
+    argv[0] = BYTES_LITERAL("SADD");
+    argv[1] = BYTES_LITERAL("k");
+    for (uint32_t i = 0; i < count; i++) {
+        argv[2 + i] = bytes_of(arena_printf(&arena, "%u", i % distinct_count));
+    }
+    program_begin(&world->program, &(struct program_header){.resp = 2});
+    program_add(&world->program, 0, argv, 2 + count);
+    convergent_execute(&world->host, &(struct edit_input){.program = buf_bytes(&world->program)},
+                       1 /* seed */, &world->output, &arena, &edit);
+    ck_assert(program_output_parse(buf_bytes(&world->output), &output));
+    bool is_refused = output.outcome == PROGRAM_ABORTED;
+    const char *error = "ERR the collection would have more bytes than quorum-collection-max-bytes";
+    ck_assert(is_refused ? memcmp(output.body.data, error, strlen(error)) == 0
+                         : edit.changes_count > 0);
+    arena_release(&arena);
+    world_free(world);
+    return is_refused;
+}
+
+TEST(a_collection_that_is_far_too_large_is_refused_before_it_is_complete)
+{
+    ck_assert(is_refused_early(40000, 40000));
+    ck_assert(!is_refused_early(40000, 3000));
+}
+END_TEST
+
+UNIT_MAIN(a_collection_that_is_far_too_large_is_refused_before_it_is_complete,
+          an_edit_has_only_the_members_that_the_command_has_written,
           a_peer_can_send_only_one_write_of_a_quorum_database, malformed_elements_are_reported)

@@ -323,18 +323,20 @@ TEST(the_copies_behind_confirmations_count_as_client_memory)
 {
     enum { FIRST = 3, COUNT = 40 };
     static const uint8_t PAYLOAD[200 * 1024];
-    const struct publication message = {.channel = BYTES_LITERAL("a"),
-                                        .message = {PAYLOAD, sizeof(PAYLOAD)}};
     struct fake *fake = new_fake();
     unsigned open_count = 0;
 
     fake->remote_subscribers = 1;
     fake->options.clients_max_bytes = 10 * sizeof(PAYLOAD);
     for (unsigned id = FIRST; id < FIRST + COUNT; id++) {
+        /* The subscribers of one channel would share a single copy. */
+        const char *channel = arena_printf(&fake->kept, "%u", id);
         fake_open(fake, id, LISTENER_STANDALONE);
-        fake_send(fake, id, "SUBSCRIBE a\r\n");
+        fake_send(fake, id, arena_printf(&fake->kept, "SUBSCRIBE %s\r\n", channel));
+        clients_on_published(fake->clients, fake->now,
+                             &(struct publication){.channel = bytes_of(channel),
+                                                   .message = {PAYLOAD, sizeof(PAYLOAD)}});
     }
-    clients_on_published(fake->clients, fake->now, &message);
     for (unsigned id = FIRST; id < FIRST + COUNT; id++) {
         open_count += !fake->of[id].closed;
     }
