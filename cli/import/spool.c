@@ -28,6 +28,9 @@ void spool_close(struct spool *spool)
 
 bool spool_write(struct spool *spool, struct bytes bytes)
 {
+    if (bytes.size == 0) {
+        return true; /* The spool may be closed. */
+    }
     if (lseek(spool->file, (off_t)spool->end, SEEK_SET) < 0 ||
         file_write_all(spool->file, bytes) != 0) {
         return false;
