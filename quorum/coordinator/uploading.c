@@ -52,6 +52,9 @@ static void on_uploaded(void *context, uint64_t token, const void *answer)
 
     (void)token;
     (void)answer;
+    if (upload_holds_up(request->upload, request->round.w)) {
+        request->op.waited_ms += (uint32_t)((env->now.ns - request->upload->start_ns) / NS_PER_MS);
+    }
     list_remove(&request->link);
     request_move(coordinator, request, REQUEST_LOADING);
     round_return(&request->round, env->now.ns + request->op.timeout_ms * NS_PER_MS);

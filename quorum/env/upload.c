@@ -76,6 +76,11 @@ bool upload_is_awaited(const struct upload *upload, uint16_t member)
     return (upload->awaited & bit_of(upload, member)) != 0;
 }
 
+bool upload_holds_up(const struct upload *upload, struct tally quorum)
+{
+    return !tally_is_met(quorum, ~upload->awaited);
+}
+
 /* The upload stays in the table, to learn of further answers and of lost connections. */
 static void call_waiter(struct pending_request *pending)
 {
@@ -126,15 +131,32 @@ static void on_response(struct pending_request *pending, uint16_t from,
     check_answers(upload);
 }
 
+static uint32_t live_members(const struct env *env, const struct upload *upload)
+{
+    uint32_t live = 0;
+
+    for (unsigned i = 0; i < upload->members_count; i++) {
+        if (member_is_live(env, upload->members[i])) {
+            mask_add(&live, i);
+        }
+    }
+    return live;
+}
+
 static void on_member(struct pending_request *pending, struct member_change change)
 {
     struct upload *upload = upload_of(pending);
+    const struct env *env = pending->context;
     uint32_t bit = bit_of(upload, change.member);
 
-    if (bit != 0 && has_lost_connection(pending->context, change)) {
+    if (bit != 0 && has_lost_connection(env, change)) {
         upload->awaited &= ~bit;
         upload->held &= ~bit;
         check_answers(upload);
+    } else if (bit != 0 && !member_is_live(env, change.member) &&
+               !tally_is_met(upload->need, upload->held | live_members(env, upload))) {
+        wake_at(upload,
+                env->now.ns + 1); /* The write decides how long to wait for suspect replicas. */
     }
 }
 
@@ -204,18 +226,6 @@ static void follow_replicas(struct env *env, struct upload *upload, uint16_t par
     upload->members_count = replicas->count;
     memcpy(upload->members, replicas->members, replicas->count * sizeof(uint16_t));
     upload->held |= bit_of(upload, env->options.self);
-}
-
-static uint32_t live_members(const struct env *env, const struct upload *upload)
-{
-    uint32_t live = 0;
-
-    for (unsigned i = 0; i < upload->members_count; i++) {
-        if (member_is_live(env, upload->members[i])) {
-            mask_add(&live, i);
-        }
-    }
-    return live;
 }
 
 /* Send the value to the members in `mask`, and wait as `options` say. */

@@ -50,8 +50,9 @@ uint32_t upload_slow_replicas(const struct env *env, uint16_t partition, uint64_
 /* Return the mask of the slow replicas whose links are full, so that a large message must wait. */
 uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, uint64_t size);
 /* Send the value to the other live replicas, of which there must be one. The waiter is called once,
- * in a later step: when all have answered, soon after `need` is met, or when the value has not
- * moved for the timeout. In each case the write may begin. */
+ * in a later step: when all have answered, soon after `need` is met, when it cannot be met without
+ * a suspect replica, or when the value has not moved for the timeout. In each case the write may
+ * begin. */
 void upload_start(struct env *env, struct upload *upload, const struct upload_options *options);
 /* After the waiter has been called, do as upload_start for another write of the same value, but
  * send it only to the replicas that lack it. */
@@ -67,6 +68,9 @@ MUST_CHECK bool upload_extend(struct env *env, struct upload *upload,
 bool upload_is_held(const struct upload *upload, uint16_t member);
 /* Return true if the value is still on its way to `member`. */
 bool upload_is_awaited(const struct upload *upload, uint16_t member);
+/* Return true if `quorum` needs a replica to which the value is still on its way. Once the waiter
+ * has been called, such an upload has stalled, and its time was a wait for a missing quorum. */
+bool upload_holds_up(const struct upload *upload, struct tally quorum);
 /* Let the replicas forget the value. No callback follows. Nothing happens if it has not begun. */
 void upload_end(struct env *env, struct upload *upload);
 
