@@ -55,7 +55,9 @@ struct txn_request {
     bool has_fixed_deadline;
     /* The request overwrites its only key, and the caller has another way to do that. It therefore
      * ends after its first failed attempt, and with OUTCOME_CONFLICT instead of waiting for another
-     * transaction. Only a peer of version 2.2, or the loss of a peer, causes further attempts. */
+     * transaction. Only a peer of version 2.2, or the loss of a peer, causes further attempts.
+     * The result comes within twice `timeout_ms`, and is OUTCOME_UNCERTAIN if none is known by
+     * then. */
     bool tries_once;
     /* Also call the waiter, with a NULL result, when the request first joins a batch of this node.
      * A request that the waiter then starts for one of the keys can join the same batch. */
@@ -75,6 +77,9 @@ struct txn_result {
     /* DONE: set if the program has called txn_view_set_publishes. The caller must then publish. */
     struct publication_order publication;
     uint16_t partition; /* After a failure: a partition that was involved. */
+    /* With `tries_once`: the monotonic time by which the other way must end too. 0 after a refusal.
+     */
+    uint64_t reply_by_ns;
     struct waits waits; /* What the transaction has waited for. */
 };
 

@@ -434,6 +434,7 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
     const struct txn_program *program = &job->programs[index];
     struct txn_result result = {.outcome = program->outcome,
                                 .partition = program->partition,
+                                .reply_by_ns = job->reply_by_ns,
                                 .waits = job->stopwatch.waits};
 
     if (program->outcome == OUTCOME_DONE) {

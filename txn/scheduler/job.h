@@ -36,7 +36,7 @@ struct txn_program {
     struct cutoff *cutoff;  /* txn_request.cutoff. NULL in a job from a peer. */
     bool reports_batch;     /* txn_request.reports_batch, until the waiter has been told. */
     bool has_script;        /* txn_request.has_script. Known only at the origin. */
-    bool has_moved;         /* txn_job_split has given the program to another job. */
+    bool has_moved;         /* The waiter has its result, or gets it from another job. */
 
     /* The result of the latest execution. */
     enum outcome outcome;
@@ -131,7 +131,11 @@ struct txn_job {
     bool has_fixed_deadline;  /* Only waiting for others adds time: see txn_view_fix_deadline. */
     bool has_large_claim;     /* The job has had a large claim, or has waited for memory. */
     bool has_awaited_memory;  /* The job has had its turn after such a wait. */
-    struct forward forward;   /* Valid in state TXN_JOB_FORWARDED. */
+    /* With `tries_once`, at the origin: the timer that ends the wait of the caller, and the time by
+     * which it does. */
+    struct timer patience;
+    uint64_t reply_by_ns;
+    struct forward forward; /* Valid in state TXN_JOB_FORWARDED. */
     uint64_t forwarded_ns;
     struct txn_batch *running_in; /* Valid in state TXN_JOB_RUNNING. */
     struct list open;             /* In the list of the jobs to which this node has given an id. */

@@ -204,6 +204,7 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
     scheduler->programs_count -= job->programs_count;
     budget_shrink(&job->claim, 0); /* The receiver of the output counts it from now on. */
     pending_remove(scheduler->env, &job->pending);
+    timer_cancel(scheduler->env->timers, &job->patience);
     list_remove(&job->link);
     list_remove(&job->all);
     if (job->has_large_claim && job->state != TXN_JOB_AWAITING_MEMORY &&
@@ -733,6 +734,33 @@ static void on_job_timeout(struct pending_request *request)
     }
 }
 
+/* A job that tries once stands for a plain write, so its caller does not wait for as long as a
+ * transaction can take. After one timeout, a job that has not begun makes way for that write. After
+ * two, the caller is told that the outcome is unknown, wherever the job is. The job then begins no
+ * further attempt, and ends unobserved. */
+static void on_patience(void *context, struct timer *timer)
+{
+    struct txn_scheduler *scheduler = context;
+    struct txn_job *job = CONTAINER_OF(timer, struct txn_job, patience);
+    struct txn_program *program = &job->programs[0];
+    struct env *env = scheduler->env;
+
+    if (job->state == TXN_JOB_QUEUED && txn_job_tries_once(job)) {
+        expire(scheduler, job);
+    } else if (env->now.ns < job->reply_by_ns) {
+        timer_set(env->timers, timer, job->reply_by_ns);
+    } else {
+        const struct txn_result result = {.outcome = OUTCOME_UNCERTAIN,
+                                          .partition = partition_of_key(env, job->keys[0].key)};
+        txn_job_cut_off(job, env, env->now.ns);
+        program->has_moved = true;
+        program->cutoff = NULL; /* It belongs to the caller. */
+        uint64_t outer = tracer_enter(&env->tracer, job->pending.trace.span);
+        deliver(env, &program->waiter, &result);
+        tracer_leave(&env->tracer, outer);
+    }
+}
+
 static void on_job_member(struct pending_request *request, struct member_change change)
 {
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
@@ -758,6 +786,10 @@ static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
     }
     if (job->state == TXN_JOB_SUSPENDED && !txn_job_is_in_doubt(job)) {
         pending_wake_at(env, request, job->suspects_until_ns);
+    }
+    if (timer_at_ns(&job->patience) != UINT64_MAX) {
+        job->reply_by_ns += paused_ns;
+        timer_set(env->timers, &job->patience, timer_at_ns(&job->patience) + paused_ns);
     }
     if (env_pause_is_long(paused_ns)) {
         txn_job_cut_off(job, env, env->now.ns);
@@ -920,6 +952,12 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     job->has_fixed_deadline = request->has_fixed_deadline;
     job->tries_once = request->tries_once;
     adopt(scheduler, job, first_deadline_ns(env, job));
+    if (job->tries_once) {
+        uint64_t timeout_ns = job->timeout_ms * NS_PER_MS;
+        job->reply_by_ns = env->now.ns + 2 * timeout_ns;
+        job->patience = (struct timer){.fire = on_patience, .context = scheduler};
+        timer_set(env->timers, &job->patience, env->now.ns + timeout_ns);
+    }
     if (stream != 0) {
         map_set(&scheduler->streams, stream, job);
     }
@@ -1091,6 +1129,7 @@ void txn_scheduler_release(struct txn_scheduler *scheduler)
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         forward_cancel(&job->forward);
         pending_remove(scheduler->env, &job->pending);
+        timer_cancel(scheduler->env->timers, &job->patience);
         list_remove(&job->link);
         list_remove(&job->all);
         txn_job_free(job);
