@@ -345,6 +345,7 @@ bool dispatch_may_refuse(const struct command *command)
 
 void dispatch_refuse_overdue(struct invocation *in)
 {
+    admission_on_overdue(in->session);
     in->clients->stats.shed++;
     symptoms_note(in->clients, SYMPTOM_SHEDDING);
     reply_error(&in->reply, ERROR_OVERLOADED);

@@ -412,14 +412,25 @@ uint64_t admission_waiting_since_ns(const struct session *session, uint64_t arri
 static uint64_t overdue_ns(const struct session *session, uint64_t arrived_ns)
 {
     uint32_t limit_ms = session->clients->options->queue_max_time_ms;
+    uint64_t since_ns = admission_waiting_since_ns(session, arrived_ns);
 
-    return limit_ms == 0 ? UINT64_MAX
-                         : admission_waiting_since_ns(session, arrived_ns) + limit_ms * NS_PER_MS;
+    /* A batch waits for the node only while it is queued, and none of its commands runs. */
+    if (session->input.is_batch) {
+        bool is_held_up = session->calls.count == 0 && !list_empty(&session->admission.link);
+        since_ns =
+            MAX(since_ns, is_held_up ? session->calls.finished_ns : session->clients->now.ns);
+    }
+    return limit_ms == 0 ? UINT64_MAX : since_ns + limit_ms * NS_PER_MS;
 }
 
 bool admission_is_overdue(const struct session *session, uint64_t arrived_ns)
 {
     return session->clients->now.ns >= overdue_ns(session, arrived_ns);
+}
+
+void admission_on_overdue(struct session *session)
+{
+    session->input.is_batch = false;
 }
 
 void admission_wake_when_overdue(struct session *session)

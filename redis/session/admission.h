@@ -29,7 +29,9 @@
  * **The limit on the wait.** A client that retries on a shared connection looks like a pipeline, so
  * shedding cannot end its overload. With queue-max-time-ms, a command on data is refused on any
  * connection once it has waited that long. That includes the time behind the connection's earlier
- * commands, because the client's timeout runs there too.
+ * commands, because the client's timeout runs there too. One batch, after which the client sends
+ * nothing, is exempt from that (pipeline.c). It is refused only if the work of others holds it up
+ * for that long.
  *
  * **Turns.** The order of admission is not enough, because a request also waits behind the admitted
  * ones: in the event loop, at the replicas and at their disks. So while another user is active
@@ -160,6 +162,9 @@ bool admission_try(const struct invocation *in, bool is_regional);
 uint64_t admission_waiting_since_ns(const struct session *session, uint64_t arrived_ns);
 /* Return true if such a request has waited for queue-max-time-ms, and that option is on. */
 bool admission_is_overdue(const struct session *session, uint64_t arrived_ns);
+/* Record that an overdue request is refused. The node is overloaded, so the rest of a batch loses
+ * its exemption. */
+void admission_on_overdue(struct session *session);
 /* Make the session ready when its current request, which is blocked, will be overdue. */
 void admission_wake_when_overdue(struct session *session);
 /* Return true if the session is queued because the node is busy, and neither for its user's limit

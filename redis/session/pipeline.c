@@ -26,6 +26,8 @@ enum {
     ADMISSIONS_PER_EVENT = 256,
     RECEIVE_WAIT_TIMES = 2,      /* Of txn-max-time-ms: a request is received, and then it runs. */
     ARRIVALS_PER_WAIT = 4,       /* Arrival times are accurate to this part of queue-max-time-ms. */
+    BATCH_PAUSES_MS = 1000,      /* A client that pauses for longer in all keeps sending. */
+    BATCH_DIVISOR = 4,           /* A batch gets this part of the limits on memory. */
     FULL_READ_BYTES = 16 * 1024, /* A TLS record. A shorter read has emptied the socket. */
 };
 
@@ -60,6 +62,22 @@ static void record_arrival(struct session *session, size_t size)
     }
     input->received += size;
     input->arrivals[input->arrivals_count++] = (struct arrival){input->received, now_ns};
+}
+
+/* Tell one batch from a client that keeps sending. A batch begins when nothing is unanswered. It
+ * may take long to arrive, as on a slow link, but then most reads end within a request. */
+static void track_batch(struct session *session, struct bytes bytes)
+{
+    struct session_input *input = &session->input;
+
+    if (session->calls.count == 0 && session->block == BLOCK_NONE && input->behind_ns == 0) {
+        input->is_batch = true;
+        input->batch_pauses_ns = 0;
+    } else if (input->is_between_requests) {
+        input->batch_pauses_ns += session->clients->now.ns - input->read_ns;
+        input->is_batch &= input->batch_pauses_ns < BATCH_PAUSES_MS * NS_PER_MS;
+    }
+    input->is_between_requests = bytes.data[bytes.size - 1] == '\n';
 }
 
 /* ---- Parsing ---- */
@@ -439,6 +457,18 @@ void pipeline_publish_earlier(const struct call *call)
 
 /* ---- Running a session ---- */
 
+/* Only its end tells a batch from a flood, so a batch is read to that end if it is not too large.
+ */
+static bool may_read_batch(const struct session *session, size_t size)
+{
+    const struct clients *clients = session->clients;
+    const struct budget *budget = clients->io.budget;
+
+    return session->input.is_batch && login_is_authenticated(session) &&
+           size <= clients->options->max_request_bytes / BATCH_DIVISOR &&
+           (*budget->limit == 0 || budget->buffers <= *budget->limit / BATCH_DIVISOR);
+}
+
 /* Return true if a blocked session must stop reading. With queue-max-time-ms it reads further
  * ahead, because only a request that has been read has a time of arrival. */
 static bool is_backed_up(const struct session *session)
@@ -450,7 +480,8 @@ static bool is_backed_up(const struct session *session)
         return false;
     }
     if (clients->options->queue_max_time_ms != 0) {
-        return size > MAX(sessions_output_limit(clients), (uint64_t)SESSION_BACKLOG_BYTES);
+        return size > MAX(sessions_output_limit(clients), (uint64_t)SESSION_BACKLOG_BYTES) &&
+               !may_read_batch(session, size);
     }
     return session->block == BLOCK_FULL || size > SESSION_BACKLOG_BYTES;
 }
@@ -465,6 +496,7 @@ static void track_backlog(struct session *session, size_t read_size)
     if (input->behind_ns == 0) {
         if (is_backed_up(session)) {
             input->behind_ns = session->clients->now.ns;
+            input->is_batch = false;
         }
     } else if (session->block == BLOCK_NONE &&
                (input->buf.size == 0 || (read_size > 0 && read_size < FULL_READ_BYTES))) {
@@ -532,10 +564,11 @@ void pipeline_on_bytes(struct session *session, struct bytes bytes)
 
     clients->stats.in_bytes += bytes.size;
     clients->stats.reads++;
-    session->input.read_ns = clients->now.ns;
     if (bytes.size > 0) {
+        track_batch(session, bytes);
         record_arrival(session, bytes.size);
     }
+    session->input.read_ns = clients->now.ns;
     run(session, bytes);
 }
 

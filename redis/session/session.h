@@ -53,6 +53,11 @@ struct session_input {
     unsigned arrivals_count;
     /* Since when the client has had more to send than the node would read, or 0. */
     uint64_t behind_ns;
+    /* The unanswered requests are one batch, whose wait behind its own commands is no overload. */
+    bool is_batch;
+    bool is_between_requests; /* The last read seems to have ended with a request. */
+    uint64_t
+        batch_pauses_ns; /* How long the client has paused between the requests of the batch. */
     enum session_block last_block; /* The result of the last attempt to execute a request. */
     uint64_t blocked_ns;           /* Since when the current request has had that result. */
     uint64_t held_ns;   /* The end of the last wait for CLIENT PAUSE, the start or a login. */

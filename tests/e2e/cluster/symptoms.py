@@ -5,6 +5,7 @@
 
 import json
 import os
+import time
 
 from chaos.support.checks import check, check_equal
 from chaos.support.cluster import Cluster
@@ -14,6 +15,7 @@ from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_steps
 
 KEYS_COUNT = 100
+BATCH_PAUSES_S = 1.1  # Requests that are further apart are not one batch.
 
 
 def ask(node, *command):
@@ -55,12 +57,24 @@ def the_console_gets_the_sync_times_and_errors(cluster):
     wait_until(is_complete, "each node has reported a sync")
 
 
-def a_refused_write_is_not_applied(cluster):
+def one_batch_is_not_refused(cluster):
     for node in cluster.nodes:
         ask(node, "CONFIG", "SET", "admitted-requests-max", 1)
     ask(cluster[0], "CONFIG", "SET", "queue-max-time-ms", 1)
     with cluster[0].connect(60) as connection:
-        replies = connection.pipeline([("SET", f"refused{i}", 1) for i in range(KEYS_COUNT)])
+        replies = connection.pipeline([("SET", f"batch{i}", 1) for i in range(KEYS_COUNT)])
+    check_equal([reply for reply in replies if isinstance(reply, Error)], [], "the errors of the batch")
+
+
+def a_refused_write_is_not_applied(cluster):
+    """The BLPOP stays unanswered, so the client counts as one that keeps sending."""
+    with cluster[0].connect(60) as connection:
+        connection.send(encode("BLPOP", "gate", 0))
+        wait_until(lambda: b"blocked_clients:1" in ask(cluster[0], "INFO", "clients"), "BLPOP waits")
+        time.sleep(BATCH_PAUSES_S)
+        connection.send(b"".join(encode("SET", f"refused{i}", 1) for i in range(KEYS_COUNT)))
+        ask(cluster[1], "LPUSH", "gate", 1)
+        replies = [connection.read() for _ in range(1 + KEYS_COUNT)][1:]
     refused = [i for i, reply in enumerate(replies) if isinstance(reply, Error) and reply.word() == "BUSY"]
     check(len(refused) > 1, "the end of the pipeline is refused")
     check_equal(ask(cluster[0], "EXISTS", *(f"refused{i}" for i in refused)), 0, "the keys of refused writes")
@@ -86,6 +100,7 @@ def body():
             [
                 a_forgotten_pause_is_reported_by_all_nodes,
                 the_console_gets_the_sync_times_and_errors,
+                one_batch_is_not_refused,
                 a_refused_write_is_not_applied,
                 the_subcommands_repeat_what_is_refused,
             ],

@@ -340,7 +340,9 @@ TEST(the_limit_on_the_wait_applies_behind_a_command_on_the_same_key_but_not_duri
     advance(fake, 1000);
     ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n$-1\r\n");
     fake->later = true;
-    fake_send(fake, 1, "GET k\r\nSET k v\r\nSET k w\r\n");
+    fake_send(fake, 1, "GET k\r\nSET k v\r\n");
+    advance(fake, 1000);
+    fake_send(fake, 1, "SET k w\r\n"); /* The client keeps sending. */
     advance(fake, 300);
     fake_answer_all(fake);
     ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n" REFUSED REFUSED);
@@ -357,6 +359,7 @@ TEST(a_backlog_beyond_the_read_ahead_is_refused_until_the_node_has_caught_up)
 
     fake->options.queue_max_time_ms = 300;
     fake->options.client_pause_bytes = 100 * 1024;
+    fake->options.max_request_bytes = 400 * 1024;
     buf_init(&read, SIZE_MAX);
     for (unsigned i = 0; i < READ_COMMANDS; i++) {
         buf_printf(&read, "T k %01000d\r\nSE", 0);
@@ -399,7 +402,90 @@ TEST(a_long_backlog_that_is_admitted_in_time_runs_in_order)
 }
 END_TEST
 
-UNIT_MAIN(the_limit_on_the_wait_refuses_each_command_of_a_pipeline_in_its_time,
+/* Return a node that runs one operation at a time, and has nothing to do. */
+static struct fake *idle_node(void)
+{
+    struct fake *fake = full_node();
+
+    fake->options.queue_max_time_ms = 300;
+    fake_answer_all(fake);
+    return fake;
+}
+
+/* Let each operation take 400 ms until none is left. Return the number of refused commands. */
+static uint64_t answer_slowly(struct fake *fake)
+{
+    while (fake->pending_count > 0) {
+        advance(fake, 400);
+        fake_answer(fake, 0);
+    }
+    return fake->clients->stats.shed;
+}
+
+TEST(one_batch_is_not_refused_for_its_own_wait)
+{
+    struct fake *fake = idle_node();
+
+    for (unsigned batch = 0; batch < 2; batch++) {
+        fake_send(fake, 2, "GET a\r\nSET a 1\r\nMULTI\r\nSET b 1\r\nEXEC\r\nGET c\r\nGET d\r\n");
+        ck_assert_uint_eq(answer_slowly(fake), 0);
+        ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "*1\r\n+OK\r\n$-1\r\n$-1\r\n"));
+    }
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_client_keeps_sending_if_it_pauses_for_a_second_between_its_requests)
+{
+    static const struct {
+        const char *first, *next;
+        unsigned pause_ms;
+        bool is_shed;
+    } CASES[] = {{"GET a\r\n", "GET b\r\n", 99, false},
+                 {"GET a\r\n", "GET b\r\n", 100, true},
+                 {"GET a\r\nGE", "T b\r\nGE", 500, false}}; /* As on a slow link. */
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = idle_node();
+        fake_send(fake, 2, CASES[i].first);
+        for (unsigned sent = 0; sent < 10; sent++) {
+            advance(fake, CASES[i].pause_ms);
+            fake_send(fake, 2, CASES[i].next);
+        }
+        ck_assert_int_eq(answer_slowly(fake) > 0, CASES[i].is_shed);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(a_batch_is_read_to_its_end_unless_it_exceeds_a_limit_on_memory)
+{
+    static const struct {
+        uint64_t request_kb, clients_kb;
+        bool is_shed;
+    } CASES[] = {{1300, 0, false}, {1100, 0, true}, {9000, 9000, false}, {9000, 1100, true}};
+    char text[1100];
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = idle_node();
+        fake->options.client_pause_bytes = 100 * 1024;
+        fake->options.max_request_bytes = CASES[i].request_kb * 1024;
+        fake->options.clients_max_bytes = CASES[i].clients_kb * 1024;
+        for (unsigned sent = 0; sent < 300 && !fake->of[2].paused; sent++) {
+            snprintf(text, sizeof(text), "SET k%u %01000u\r\n", sent % 8, sent);
+            fake_send(fake, 2, text);
+        }
+        ck_assert_int_eq(fake->of[2].paused, CASES[i].is_shed);
+        ck_assert_int_eq(answer_slowly(fake) > 0, CASES[i].is_shed);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+UNIT_MAIN(one_batch_is_not_refused_for_its_own_wait,
+          a_client_keeps_sending_if_it_pauses_for_a_second_between_its_requests,
+          a_batch_is_read_to_its_end_unless_it_exceeds_a_limit_on_memory,
+          the_limit_on_the_wait_refuses_each_command_of_a_pipeline_in_its_time,
           the_limit_on_the_wait_keeps_the_state_of_a_connection,
           a_new_limit_on_the_wait_applies_to_the_commands_that_wait,
           the_limit_on_the_wait_applies_behind_a_command_on_the_same_key_but_not_during_a_pause,
