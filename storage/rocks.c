@@ -603,13 +603,16 @@ static enum storage_dropped drop(struct storage *storage, const struct storage_d
         return result;
     }
     pthread_rwlock_rdlock(&rocks->db_lock);
+    bool has_changed_files = false;
     if (!slots->only_checks) {
+        uint64_t bytes = rocks_count_bytes(storage, STORAGE_DATA);
         status = rocks_drops_delete(&rocks->drops, &rocks->db, slots, has_snapshot(rocks));
+        has_changed_files = rocks_count_bytes(storage, STORAGE_DATA) != bytes;
     }
     if (status != NULL) {
         count(&rocks->counters.failed_writes,
               on_rejected_write(rocks, "deletion of a range", status) == ERR_IO);
-    } else if (slots->only_checks || mark_manifest(rocks)) {
+    } else if (!has_changed_files || mark_manifest(rocks)) {
         result = rocks_drops_state(&rocks->drops, &rocks->db, slots, has_snapshot(rocks));
     }
     pthread_rwlock_unlock(&rocks->db_lock);
@@ -644,8 +647,9 @@ static enum err load(struct storage *storage, const struct storage_load *part, b
         }
     }
     pthread_rwlock_rdlock(&rocks->db_lock);
-    char *status = rocks_load_add(&rocks->loads[part->number], &rocks->db, part);
-    bool has_failed = status == NULL && part->is_last && !mark_manifest(rocks);
+    bool has_ingested;
+    char *status = rocks_load_add(&rocks->loads[part->number], &rocks->db, part, &has_ingested);
+    bool has_failed = status == NULL && has_ingested && !mark_manifest(rocks);
     *is_behind = level0_files(rocks) >= LOAD_LEVEL0_FILES_MAX;
     pthread_rwlock_unlock(&rocks->db_lock);
     if (status == NULL) {

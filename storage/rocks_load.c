@@ -63,7 +63,7 @@ static char *file_ingest(struct rocks_load_file *file, const struct rocks_db *db
 
 /* Append the entries of `part` that belong in file `index`. */
 static char *add_to_file(struct rocks_load_file *file, const struct rocks_db *db,
-                         const struct storage_load *part, size_t index)
+                         const struct storage_load *part, size_t index, bool *has_ingested)
 {
     char path[PATH_SIZE], *status = NULL;
 
@@ -85,20 +85,22 @@ static char *add_to_file(struct rocks_load_file *file, const struct rocks_db *db
     if (status == NULL && file->writer != NULL &&
         (part->is_last || file->bytes >= FILE_BUFFERS * db->write_buffer_bytes)) {
         status = file_ingest(file, db, path);
+        *has_ingested = true;
     }
     return status;
 }
 
 char *rocks_load_add(struct rocks_load *load, const struct rocks_db *db,
-                     const struct storage_load *part)
+                     const struct storage_load *part, bool *has_ingested)
 {
     char *status = NULL;
 
+    *has_ingested = false;
     if (part->is_first) {
         rocks_load_discard(load, db, part->number);
     }
     for (size_t i = 0; i < ARRAY_COUNT(load->files) && status == NULL; i++) {
-        status = add_to_file(&load->files[i], db, part, i);
+        status = add_to_file(&load->files[i], db, part, i, has_ingested);
     }
     if (status != NULL) {
         rocks_load_discard(load, db, part->number);

@@ -22,8 +22,9 @@ struct rocks_load {
 };
 
 /* Execute `part` as storage_load describes. `load` is the one with its number. Return NULL, or the
- * status of a failure, which the caller frees. */
+ * status of a failure, which the caller frees. After a success, *has_ingested says whether a file
+ * has entered the store. */
 MUST_CHECK char *rocks_load_add(struct rocks_load *load, const struct rocks_db *db,
-                                const struct storage_load *part);
+                                const struct storage_load *part, bool *has_ingested);
 /* Close and delete the files of load `number`, including those that an earlier process has left. */
 void rocks_load_discard(struct rocks_load *load, const struct rocks_db *db, uint32_t number);

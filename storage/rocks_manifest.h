@@ -40,7 +40,11 @@ struct rocks_manifest_mark {
 };
 
 /* Sync the current MANIFEST, and durably note its end, unless that is still *mark. The caller keeps
- * *mark, which begins as zeros, and makes one call at a time. Return 0 or an errno value. */
+ * *mark, which begins as zeros, and makes one call at a time. Return 0 or an errno value.
+ *
+ * Call this only after a change of the table files has succeeded. Otherwise the MANIFEST may end in
+ * a record whose sync has failed, which no later sync makes durable. RocksDB begins a new MANIFEST
+ * with the next change. */
 MUST_CHECK int rocks_manifest_set_mark(const char *directory, struct rocks_manifest_mark *mark);
 /* Return whether the valid records of the current MANIFEST end before the mark. Return false if
  * either file is missing or unreadable, or if the mark is damaged. */

@@ -211,9 +211,8 @@ MUST_CHECK enum storage_dropped storage_drop(struct storage *storage,
  * may write to it. Any thread may call this, one at a time for each number.
  *
  * Return OK, or ERR_IO if the range is not empty or a file cannot be written. Such an error leaves
- * the store usable, with any subset of the entries, unless the sync that ends the load has failed.
- * Set *is_behind if compaction lags so much that
- * the next part should wait. */
+ * the store usable, with any subset of the entries, unless the sync that follows a group has
+ * failed. Set *is_behind if compaction lags so much that the next part should wait. */
 MUST_CHECK enum err storage_load(struct storage *storage, const struct storage_load *part,
                                  bool *is_behind);
 /* Take or release a snapshot. It holds the commits so far, and keeps their disk space in use. No

@@ -372,6 +372,28 @@ TEST(the_mark_leaves_out_an_unfinished_record)
     end();
 }
 
+/* The last record stands for that of an ingestion whose sync has failed. A fill then drops its
+ * empty range, and a power failure removes the record. */
+TEST(only_a_change_of_the_files_moves_the_mark)
+{
+    const struct storage_load nothing = {.is_first = true, .is_last = true};
+    uint8_t record[RECORD];
+    bool is_behind;
+
+    begin();
+    struct storage *storage = open_store();
+    off_t durable = size_of(manifest);
+    torn_record(record);
+    append(record, sizeof(record));
+    ck_assert_int_eq(storage_drop(storage, &(struct storage_drop){.first_slot = 1, .end_slot = 2}),
+                     STORAGE_DROP_CLEAR);
+    ck_assert_int_eq(storage_load(storage, &nothing, &is_behind), OK);
+    storage_close(storage);
+    ck_assert_int_eq(truncate(manifest, durable), 0);
+    storage_close(open_store());
+    end();
+}
+
 TEST(a_damaged_mark_is_ignored)
 {
     char path[PATH_MAX];
@@ -392,7 +414,8 @@ UNIT_MAIN(the_loss_of_an_ingestion_is_detected, a_later_manifest_cannot_lose_an_
           the_loss_of_a_drop_is_detected_although_its_file_is_left,
           a_changed_byte_before_the_mark_is_not_taken_for_a_torn_end,
           a_torn_record_after_the_mark_loses_nothing, the_mark_leaves_out_an_unfinished_record,
-          a_damaged_mark_is_ignored, a_missing_manifest_falls_back_to_the_previous_one,
+          only_a_change_of_the_files_moves_the_mark, a_damaged_mark_is_ignored,
+          a_missing_manifest_falls_back_to_the_previous_one,
           an_unreadable_manifest_falls_back_to_the_previous_one, an_intact_file_is_not_torn,
           a_torn_end_is_cut_off_and_the_store_opens, the_backup_keeps_the_torn_record,
           a_file_that_ends_early_is_left_to_rocksdb, a_file_without_one_whole_record_is_not_cut)
