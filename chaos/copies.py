@@ -9,7 +9,6 @@ import random
 import re
 import shutil
 import signal
-import subprocess
 import threading
 
 from chaos.client import Link
@@ -36,12 +35,6 @@ def has_redis():
 def compact(time):
     """Convert the time of a snapshot to the form that begins the names of its files."""
     return re.sub("[-:]", "", time)
-
-
-def follow_command(program):
-    """Release 2.0 has no --overwrite, and always does that."""
-    usage = subprocess.run([program, "help", "import"], capture_output=True, text=True, check=True).stdout
-    return [program, "import", "--follow", *(["--overwrite"] if "--overwrite" in usage else [])]
 
 
 class Tool(Node):
@@ -129,7 +122,10 @@ class Copies:
                 self.path(f"{name}.log"),
                 lambda node: [
                     *("env", "RINGFORT_RETRY_S=86400"),  # A script may take the quorums away for any time.
-                    *follow_command(self.cluster.nodes[0].binary),
+                    self.cluster.nodes[0].binary,
+                    "import",
+                    "--follow",
+                    "--overwrite",
                     "-p",
                     str(port),
                     "--temp-dir",
@@ -214,22 +210,6 @@ class Copies:
             time: bool(increment) and int(keys) > 0 and not whole
             for increment, keys, whole, time in SUMMARY.findall(read_text(self.backup.log))
         }
-
-    def read_unevenly(self):
-        """Return the times of the snapshots that were finished although a member was lost. Their exports can differ by the
-        writes in flight. Release 2.0 does that, whereas later ones start again."""
-        times, has_lost = set(), False
-        for line in read_text(self.backup.log).splitlines():
-            summary = SUMMARY.search(line)
-            if summary and has_lost:
-                times.add(summary[4])
-            has_lost = (
-                "warning: lost " in line
-                or has_lost
-                and not summary
-                and not re.search("starting again|cannot be finished", line)
-            )
-        return times
 
     def increments_count(self):
         """Return the number of true increments whose export was kept."""

@@ -319,11 +319,10 @@ class CopyAudit:
         accounts = copies.load.transactions.accounts if copies.load.transactions else []
         for when in summaries.keys() - set(times):
             equal.object(f"the snapshot of {when} was reported, but is not listed")
-        began_ns, seen, uneven = 0, set(), copies.read_unevenly()
+        began_ns, seen = 0, set()
         for when in times:
             what, contents = f"the snapshot of {when}", read_rdb(self.export(when))
-            # Excuse: A snapshot of version 2.0 that has lost a member is not compared with its export.
-            if os.path.exists(copies.export_of(when)) and when not in uneven:
+            if os.path.exists(copies.export_of(when)):
                 check_equal_contents(
                     what, unexpired(contents, when), unexpired(read_rdb(copies.export_of(when)), when), equal
                 )

@@ -54,7 +54,7 @@ struct common_options_set common_options_compare(struct bytes list, struct bytes
 {
     struct common_options_set set = {0};
 
-    if (list.size == 0 || other.size == 0 || bytes_equal(list, other)) {
+    if (bytes_equal(list, other)) {
         return set;
     }
     for (unsigned i = 0; i < ARRAY_COUNT(KEYS); i++) {

@@ -24,8 +24,7 @@ void common_options_describe(const struct options *options, struct buf *out);
 /* Return the value of the common option `key` according to a list, which may be malformed. The
  * result points into the list or is a constant. */
 struct bytes common_options_value(struct bytes list, const char *key);
-/* Return the options that differ between two lists. An empty list, as from a node of version 1.0,
- * differs from no other. */
+/* Return the options that differ between two lists. */
 struct common_options_set common_options_compare(struct bytes list, struct bytes other);
 /* Return whether `set` has common option number `index`. */
 bool common_options_set_has(const struct common_options_set *set, unsigned index);

@@ -83,7 +83,6 @@ enum option_category {
     OPTION_OTHER,    /* The category of a row that names none. */
     OPTION_MAIN,     /* Most deployments set the option, or must decide on it. */
     OPTION_INTERNAL, /* The option exists for tests and developers. */
-    OPTION_RETIRED,  /* The option has no effect, and exists for older configuration files. */
 };
 
 struct options_member {

@@ -101,6 +101,6 @@ void wiring_create_keyspace(struct node *node, uint64_t hash_seed);
 /* Create the client side. */
 void wiring_create_clients(struct node *node, uint64_t seed);
 /* Combine a digest of the replicas (quorum/scrub/set_aside.h) with the cluster id, because a new
- * cluster on the same directories could have the same digest. Return 0 if `digest` is 0, below
- * feature level 3, or unless member_health_partners_are_sound. */
+ * cluster on the same directories could have the same digest. Return 0 if `digest` is 0, or
+ * unless member_health_partners_are_sound. */
 uint64_t wiring_confirm_digest(const struct node *node, uint64_t digest);

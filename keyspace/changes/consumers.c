@@ -861,10 +861,10 @@ static bool needs_stage(const struct changes_request *request)
     case STAGE_CHECK:
         return query->action != CHANGES_DELETE || query->is_confined;
     case STAGE_OWNER:
-        return query->is_confined || query->sets_owner ||
+        return query->is_confined || query->action == CHANGES_CREATE ||
                (query->action == CHANGES_DELETE && is_consumer);
     case STAGE_CLAIM:
-        return query->sets_owner;
+        return query->action == CHANGES_CREATE;
     case STAGE_DISOWN:
         return request->owner_context_count > 0;
     default:

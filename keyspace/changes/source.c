@@ -74,13 +74,8 @@ struct changes_response {
 
 struct op change_source_operation(const struct env *env, enum op_kind kind, struct bytes key)
 {
-    const struct replica_set *set = placement_authoritative_set(env, partition_of_key(env, key));
-    uint8_t majority = (uint8_t)tally_majority_size(set->count);
-
     return (struct op){.kind = kind,
                        .key = key,
-                       .r = set->r < majority ? majority : 0,
-                       .w = set->w < majority ? majority : 0,
                        .needs_majority = true,
                        .timeout_ms = env->config->request_timeout_ms};
 }

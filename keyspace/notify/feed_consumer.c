@@ -30,7 +30,6 @@ struct feed_link {
     enum link_state state;
     bool has_keys, has_targets;
     bool was_open;
-    bool may_idle; /* Version 2.0 ends any feed that is not pinged. */
     uint64_t id;
     uint64_t sent, received; /* The sequence numbers of the last messages. */
     uint64_t answered_round;
@@ -258,7 +257,7 @@ static void raise_losses(struct feed_consumer *consumer)
  * on the feed, and no round waits for it. */
 static bool is_idle(const struct feed_consumer *consumer, const struct feed_link *link)
 {
-    return link->may_idle && !is_watching(consumer, link) && !link->has_targets &&
+    return !is_watching(consumer, link) && !link->has_targets &&
            link->answered_round >= consumer->round;
 }
 
@@ -488,7 +487,6 @@ static void on_pong(struct feed_consumer *consumer, struct feed_link *link,
         link->was_open = true;
         consumer->unsure_hlc = consumer->env->hlc;
     }
-    link->may_idle = pong->may_idle;
     link->answered_round = MAX(link->answered_round, pong->hash);
     link->answered_ns = MIN(pong->number, consumer->env->now.ns);
     end_rounds(consumer);

@@ -16,8 +16,8 @@
  * A ping is due every FEED_PING_MS. Two kinds of feeds are pinged only every FEED_IDLE_PING_MS:
  *
  *   - A feed without keys, prefixes or relays is idle. Its lease counts from the last omitted ping.
- *   - A feed whose renewals arrive in time, which halves its messages. Version 2.0 sends none. A
- *     feed with relays asks for none, because its member relies on the pings.
+ *   - A feed whose renewals arrive in time, which halves its messages. A feed with
+ *     relays asks for none, because its member relies on the pings.
  *
  * The consumer does not store the keys. It does no work per key but to send the messages, and sends
  * nothing while it is stopped. The rule numbers are those of model/tracking_model.py. */

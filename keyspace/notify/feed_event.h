@@ -29,7 +29,7 @@ struct feed_event {
     uint16_t member;
     bool has_keys;
     bool is_final; /* A transaction has written the key, or it has expired. */
-    /* hash_xxh3 of an encoded key. With `client`: a hash of its user, or 0 from version 1.0. */
+    /* hash_xxh3 of an encoded key. With `client`: a hash of its user. */
     uint64_t hash;
     uint64_t client;
     struct key_state state;

@@ -4,9 +4,7 @@
  * Every member gets the same range of positions, and the partitions in it that it must list. The
  * batch joins the responses into one page, which has a key once for each replica that lists it.
  *
- * A batch repeats nothing. If it ends early, the scan requests the rest separately (scan.h). A
- * node of version 2.0 ignores the list of partitions, and either lists the whole range or refuses.
- */
+ * A batch repeats nothing. If it ends early, the scan requests the rest separately (scan.h). */
 #pragma once
 
 #include "base/base.h"

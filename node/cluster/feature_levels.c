@@ -2,11 +2,13 @@
 
 #include "base/mutant.h"
 #include "node/peer/control.h"
+#include "quorum/record/tally.h"
 
 _Static_assert(NODE_FORMAT_FIRST + FEATURE_LEVEL_MAX <= UINT8_MAX, "the format is one byte");
 
 void feature_levels_start(struct feature_levels *levels, uint8_t supported)
 {
+    ASSERT(supported >= FEATURE_LEVEL_BASE);
     ASSERT(supported <= FEATURE_LEVEL_MAX);
     levels->supported = supported;
 }
@@ -55,6 +57,22 @@ static void refuse(struct feature_levels *levels, struct connection *connection,
     link_close(levels->links, connection);
 }
 
+/* Close the connection of a program before 2.3 without a reason. It would exit on REFUSED, although
+ * it may be serving together with a majority of the cluster. */
+static void turn_away(struct feature_levels *levels, struct connection *connection)
+{
+    if (!levels->has_turned_away) {
+        levels->has_turned_away = true;
+        node_env_log(
+            levels->env, LOG_WARNING,
+            "%s runs a version before 2.3, so this node serves only once most members run "
+            "2.3 or later: stop all nodes and start them with this version, or go back and "
+            "upgrade to 2.3 first; see docs/operating/upgrade.md",
+            member_table_name(levels->members, connection->member));
+    }
+    link_close_refused(levels->links, connection);
+}
+
 void feature_levels_require(struct feature_levels *levels, uint8_t level)
 {
     if (level <= levels->required || !feature_levels_check(levels, level)) {
@@ -83,8 +101,26 @@ bool feature_levels_admit(struct feature_levels *levels, struct connection *conn
         refuse(levels, connection, level);
         return false;
     }
+    if (level < FEATURE_LEVEL_BASE) {
+        turn_away(levels, connection);
+        return false;
+    }
     levels->announced[connection->member] = level;
     return true;
+}
+
+bool feature_levels_require_base(struct feature_levels *levels, const uint16_t *voters,
+                                 unsigned voters_count)
+{
+    unsigned supporters = 0;
+
+    for (unsigned i = 0; i < voters_count; i++) {
+        supporters += feature_levels_of(levels, voters[i]) >= FEATURE_LEVEL_BASE;
+    }
+    if (supporters >= tally_majority_size(voters_count)) {
+        feature_levels_require(levels, FEATURE_LEVEL_BASE);
+    }
+    return levels->required >= FEATURE_LEVEL_BASE;
 }
 
 uint8_t feature_levels_of(const struct feature_levels *levels, uint16_t member)

@@ -10,8 +10,8 @@
  *
  * The request number of a PING is its send time, which the PONG repeats.
  *
- * Heartbeats between all members would make the idle work of a cluster quadratic. From feature
- * level 1, these rules apply instead (model/heartbeat_model.py):
+ * Heartbeats between all members would make the idle work of a cluster quadratic. These rules
+ * apply instead (model/heartbeat_model.py):
  *
  *  1. A node watches its partners, the members whose links it has recently used, and those
  *     that are in doubt. Such a link carries a PING when it is idle, and at least once a second.

@@ -169,9 +169,6 @@ static enum finding examine(struct duplicates *duplicates, const struct connecti
     uint64_t seen_ns = duplicates->env->now.ns;
 
     ASSERT(connection != current);
-    if (connection->run_id == 0) {
-        return FOUND_UNIQUE; /* An older version sends no run id. */
-    }
     if (other_is_connected(duplicates, member, connection->run_id) &&
         current->received_ns >= ago_ns(duplicates, RECENT_MS)) {
         if (runs->rival_id != connection->run_id) {

@@ -88,9 +88,6 @@ void peer_record_on_hello(struct peer_records *records, uint16_t member,
 
     ASSERT(member_table_is_peer(records->members, member));
     ASSERT(!peer_record_is_rollback(record, claimed));
-    if (claimed->run_id == 0) {
-        return; /* An older version reports none of these fields. */
-    }
     if (!record->known || claimed->epoch > record->epoch) {
         record->commit = 0; /* The commits of an earlier store epoch may have been lost. */
     }

@@ -8,8 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Version 2.2 wrote each commit as it closed it, and knows only the first two fields. If it has
- * used the page last, `written` is therefore outdated, and `closed` has passed `known_commit`. */
+/* Version 2.2 wrote each commit as it closed it, and knows only the first two fields. A page that
+ * it has left in a crash shows that by a `closed` beyond `known_commit`. Without its last written
+ * commit, a store with unsynced commits would have to be rebuilt. */
 struct shm_record {
     struct shm_id {
         _Atomic uint64_t commit, hash;

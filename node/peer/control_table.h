@@ -157,7 +157,7 @@ CONTROL(1, HELLO, hello, on_unsupported, node, it->cluster_id.size % 16 == 0,
     FIELD_BYTES(24, options, .max = 4096)
     /* The highest feature level that the sender supports. */
     FIELD_NUMBER(25, uint8_t, feature_level, .max = FEATURE_LEVEL_MAX)
-    FIELD_BYTES(26, version) /* Of the program, for display. Empty before version 2.2. */)
+    FIELD_BYTES(26, version) /* Of the program, for display. */)
 
 /* The dialer accepts the receiver's HELLO. */
 CONTROL(2, ACCEPT, accept, on_unsupported, node, true,
@@ -186,7 +186,7 @@ CONTROL(4, PING, ping, on_ping, node, true,
     FIELD_NUMBER(9, uint64_t, backup_damage)
     /* The members that are silent or have a skewed clock, which the receiver should test. */
     FIELD_NUMBERS(10, uint16_t, doubted, .max = CONFIGURATION_MEMBERS_MAX)
-    FIELD_POINTER(11, control_health, health) /* Absent before version 2.2. */)
+    FIELD_POINTER(11, control_health, health))
 
 /* The answer to PING. It covers at most 16 of the sender's connections. */
 CONTROL(5, PONG, pong, on_pong, node, true,
@@ -199,7 +199,7 @@ CONTROL(5, PONG, pong, on_pong, node, true,
     /* The sender has sent the pub/sub messages of all transactions that it began longer ago. */
     FIELD_NUMBER(6, uint32_t, unpublished_ms)
     /* SUBSCRIBERS has named every topic that needs the messages published until 180 ms after the
-     * PING. From feature level 1. */
+     * PING. */
     FIELD_NUMBER(7, bool, grants_lease))
 
 /* The identity of a new cluster, which the receiver stores. */
@@ -251,7 +251,7 @@ CONTROL(14, PUBLISH, publish, pubsub_bus_on_message, &node->bus, it->kind != CHA
     FIELD_BYTES(2, channel)
     FIELD_BYTES(3, message)
     FIELD_STRUCT(4, publication_order, order)
-    /* If not 0: for how long the sender has kept it. From feature level 1. */
+    /* If not 0: for how long the sender has kept it. */
     FIELD_NUMBER(5, uint64_t, age_ns))
 
 /* Flow control, sent every 256 KB. The window is 4 MB, plus 16 MB for messages that do not wait. */
@@ -329,11 +329,11 @@ CONTROL(139, SNAPSHOT_RESPONSE, snapshot_response, peer_query_on_response, &node
     FIELD_BYTES(1, body)
     FIELD_BYTES(2, error, .max = 255) /* Empty unless the request has failed. */)
 
-/* The next bytes of a frame that exceeds the window. From feature level 2. */
+/* The next bytes of a frame that exceeds the window. */
 CONTROL(140, FRAGMENT, fragment, on_fragment, node, true,
     FIELD_BYTES(1, data, .min = 1))
 
-/* Follows large frames, and is echoed at once (`node/peer/window.h`). From feature level 2. */
+/* Follows large frames, and is echoed at once (`node/peer/window.h`). */
 CONTROL(141, WINDOW_PROBE, window_probe, link_on_window_probe, &node->links, true,
     FIELD_NUMBER(1, bool, is_echo)
     FIELD_NUMBER(2, uint64_t, sent)      /* The total size of the large frames so far. */

@@ -218,8 +218,8 @@ void query_start(struct coordinator *coordinator, struct request *request,
         .all = request_queries_all(request),
         .want_payloads = request_wants_payloads(request),
         .want_vector = request->op.kind == OP_RESOLVE_ORPHANS,
-        .want_digest = local->from_disk && request->op.kind == OP_SET &&
-                       digest_write_is_possible(coordinator->store, object),
+        .want_digest =
+            local->from_disk && request->op.kind == OP_SET && digest_write_is_possible(object),
     };
 
     ASSERT(request->state == REQUEST_LOADING);

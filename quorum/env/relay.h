@@ -27,11 +27,10 @@ struct env;
 /* The receiver of relayed requests remembers the relays of at least so many. */
 enum { RELAY_REQUESTS_MAX = 16384 };
 
-/* Return the mask of the replicas of `partition` for which this node can be the relay. It is empty
- * before feature level 3. */
+/* Return the mask of the replicas of `partition` for which this node can be the relay. */
 uint32_t relay_reachable_replicas(const struct env *env, uint16_t partition);
 /* Return a responsive member that could be a relay. Successive values of `turn` go through all of
- * them. Return QUORUM_MEMBER_NONE if there is none, and before feature level 3. */
+ * them. Return QUORUM_MEMBER_NONE if there is none. */
 uint16_t relay_choose(const struct env *env, uint32_t turn);
 /* Handle a MESSAGE_RELAY. Return true, and set `inner`, if it carries a message for this node that
  * must be handled as one from `message->relay.sender`. `inner` is valid during the current step.

@@ -45,7 +45,7 @@ struct upload_options {
 /* -- The sender. */
 
 /* Return the mask of the live replicas of `partition` that would take long to receive `size` bytes.
- * It is empty for a small size, and before feature level 2. */
+ * It is empty for a small size. */
 uint32_t upload_slow_replicas(const struct env *env, uint16_t partition, uint64_t size);
 /* Return the mask of the slow replicas whose links are full, so that a large message must wait. */
 uint32_t upload_congested_replicas(const struct env *env, uint16_t partition, uint64_t size);

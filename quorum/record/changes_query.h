@@ -29,7 +29,6 @@ struct changes_query {
     struct bytes name;      /* An enum cursor_kind, and at most CURSOR_NAME_MAX bytes. */
     struct bytes user;      /* The name of the requesting user. */
     bool is_confined;       /* The user may not use the consumers that others own. */
-    bool sets_owner;        /* CREATE: the consumer belongs to the user. */
     bool skips_existing;    /* CREATE: the consumer wants only later changes. */
     bool wants_siblings;    /* READ: report the values of all siblings. */
     uint32_t count;         /* READ: about the number of keys. */

@@ -51,7 +51,7 @@ enum refuse_reason {
     REFUSE_BLOCKED,    /* The key is locked by a transaction that lacks a quorum: vnode/locks.h. */
     REFUSE_QUEUE_FULL, /* The response to a read did not fit in the send queue. Ask again. */
     /* The vnode joins, stores nothing yet, and will read the old replicas later: transfer/fill.h.
-     * From feature level 3. */
+     */
     REFUSE_FILLING,
     REFUSE_SPARE, /* The space is kept for hints that a quorum needs: hints/hint_store.h. */
 };

@@ -154,8 +154,8 @@ STRUCT(message_digests, true,
     FIELD_NUMBER(1, bool, usable)              /* If false, no slot counts as equal. */
     FIELD_CUSTOM(2, dotset, dots, .min = 1)    /* All that the sender has applied or stores. */
     FIELD_LIST(3, message_slot_digest, slots)  /* In ascending order, without the empty ones. */
-    FIELD_NUMBER(4, bool, sends_past_gaps)     /* The sender knows `accepts_gaps`: not in 2.1. */
-    FIELD_NUMBER(5, bool, offers_fill)         /* It would accept `fill`: from feature level 3. */)
+    FIELD_NUMBER(4, bool, sends_past_gaps)     /* Always set. Only release 2.3 reads it. */
+    FIELD_NUMBER(5, bool, offers_fill)         /* It would accept `fill`. */)
 
 /* The contents of one slot, for scrubbing. */
 STRUCT(message_slot_checksum, true,
@@ -344,7 +344,7 @@ FIELDS_OF(changed_key, true,
     FIELD_NUMBER(4, int64_t, expiry_ms)                          /* Unix ms; 0: never. */
     FIELD_NUMBER(5, bool, has_value) /* Only a small string has one. */
     FIELD_BYTES(6, value, .max = CHANGE_VALUE_MAX)
-    FIELD_NUMBER(7, bool, has_siblings) /* Release 2.0 does not set it. */
+    FIELD_NUMBER(7, bool, has_siblings)
     FIELD_LIST(8, changed_sibling, siblings) /* On request, if they are small. Newest first. */)
 
 /* A record of one plain value, as the summary of a replica includes it. */
@@ -395,7 +395,7 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(8, bool, has_unapplied) /* The record names a write that `vector` lacks. */
     FIELD_POINTER(9, record_digest, digest)
     /* The response names every dot that the replica covers for the key: those of `covered`, or of
-     * `vector` if that is absent. Releases before 2.2 never set it, and are asked dot by dot. */
+     * `vector` if that is absent. */
     FIELD_NUMBER(10, bool, is_complete)
     /* `vector`, plus the residual dots and the dots that a flush or a transfer has removed. */
     FIELD_POINTER(11, message_vector, covered))
@@ -414,13 +414,13 @@ MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
     FIELD_NUMBER(6, bool, has_unapplied)  /* A missed write may have replaced one of them. */
     /* A replica with the same digest may apply the write without reading its record. */
     FIELD_POINTER(7, message_previous, previous)
-    /* The payload of the new version, which is absent. From feature level 2. */
+    /* The payload of the new version, which is absent. */
     FIELD_POINTER(8, message_upload_name, upload))
 
 /* Read repair of the key. The dots of the versions do not enter the dot set. */
 MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
         replica_on_message, &keyspace->replica, repair_has_payloads(it),
-    /* From feature level 2, values can omit their payloads. A replica that lacks such a version
+    /* Values can omit their payloads. A replica that lacks such a version
      * replies REFUSE_VALUE. */
     FIELD_LIST(1, version, versions)
     FIELD_LIST(2, dot, obsolete) /* The versions that were replaced. */
@@ -480,11 +480,11 @@ MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,
     FIELD_STRUCT(1, op, op, .min = 1) /* Without its key. */
     /* The sender's monotonic clock; 0: unknown. A write older than its timeout is not started. */
     FIELD_NUMBER(2, uint64_t, sent_ms)
-    /* If not 0: the sender's upload that has the value. From feature level 2. */
+    /* If not 0: the sender's upload that has the value. */
     FIELD_NUMBER(3, uint64_t, upload)
     /* If not 0: a write is not started after this time, which is shorter than its timeout. */
     FIELD_NUMBER(4, uint32_t, term_ms)
-    /* The mask of the replicas for which the sender accepts a RELAY. From feature level 3. */
+    /* The mask of the replicas for which the sender accepts a RELAY. */
     FIELD_NUMBER(5, uint32_t, reachable))
 
 /* The result of a forwarded operation. */
@@ -639,9 +639,9 @@ MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(6, uint32_t, left_ms)
     /* The next three fields are for an attempt that only reads. */
     FIELD_NUMBER(7, bool, is_last)     /* No further part follows. */
-    FIELD_NUMBER(8, bool, rechecks)    /* The watches must hold. With items: from level 2. */
+    FIELD_NUMBER(8, bool, rechecks)    /* The watches must hold. */
     FIELD_NUMBER(9, bool, ignores_fields) /* Hash fields may have expired meanwhile. */
-    /* For an attempt that writes, by ascending offset. From feature level 2. */
+    /* For an attempt that writes, by ascending offset. */
     FIELD_LIST(10, message_omitted, omitted, .max = TXN_PART_ITEMS_MAX))
 
 /* A no to TXN_PREPARE, or with the reason 0 a yes that names publications. */
@@ -711,7 +711,7 @@ MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
     FIELD_NUMBER(12, uint64_t, sent_hlc)     /* When its origin has sent it, by the hybrid clock. */
     FIELD_NUMBER(13, uint64_t, floor_hlc)    /* The origin waits for no job with a lower stamp. */
     FIELD_NUMBER(14, uint64_t, end_hlc)      /* Nor does it wait for this job beyond this time. */
-    FIELD_NUMBER(15, bool, tries_once)       /* A conflict ends the job. Version 2.2 retries it. */)
+    FIELD_NUMBER(15, bool, tries_once)       /* A conflict ends the job. */)
 
 /* The results of forwarded transactions, or a refusal to run them. */
 MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,
@@ -763,8 +763,7 @@ MESSAGE(49, PROBE, probe, NO_KEY, EPOCH_NONE,
  * repeats the message every second. */
 MESSAGE(50, THROTTLE, throttle, NO_KEY, EPOCH_NONE,
         throttle_on_message, &keyspace->env, true,
-    /* Instead, the sender has clients, and the receiver should work slowly. Versions before 2.2
-     * send this only while their clients are delayed, and halve their rate when they get it. */
+    /* Instead, the sender has clients, and the receiver should work slowly. */
     FIELD_NUMBER(1, bool, is_slow))
 
 /* A replicated write of each key of a batch, of which the message's key is the first. The response
@@ -809,7 +808,7 @@ MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
     FIELD_STRUCT(5, key_state, state)
     FIELD_NUMBER(6, bool, is_final)     /* A transaction has written the key, or it has expired. */
     FIELD_BYTES(7, key, .is_valid = is_client_key) /* Only if its name has one of the prefixes. */
-    FIELD_NUMBER(8, bool, may_idle) /* Unless it relays, the feed lasts 30 s without pings. */
+    FIELD_NUMBER(8, bool, may_idle) /* Always set. Only release 2.3 reads it. */
     /* Only in a repeated response to a ping: the `sequence` of the last request. `number` then
      * includes the time since the ping arrived. */
     FIELD_NUMBER(9, uint64_t, received))
@@ -878,8 +877,7 @@ MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
 MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
         access_on_message, &keyspace->access, true,
     /* For each use: whether it restores the key, discards the earlier uses and replaces the value
-     * (1 bit each), the slot (14 bits), the hash of the key (32 bits) and the database (4 bits).
-     * Version 2.0 ignores the first two bits. */
+     * (1 bit each), the slot (14 bits), the hash of the key (32 bits) and the database (4 bits). */
     FIELD_NUMBERS(1, uint64_t, ids)
     /* For each use that restores: the idle time in seconds (32 bits) and the frequency (8 bits). */
     FIELD_NUMBERS(2, uint64_t, restored))
@@ -914,7 +912,7 @@ MESSAGE(64, CHANGES, changes, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(5, bool, wants_siblings) /* Release 2.3 ignores it. */)
 
 /* A value that a later WRITE, FORWARD or TXN_PREPARE names. The receiver keeps it in memory. The
- * response is ACKS or REFUSE_BUSY. From feature level 2, like the next two messages. */
+ * response is ACKS or REFUSE_BUSY. */
 MESSAGE(65, UPLOAD, upload, NO_KEY, EPOCH_NONE,
         upload_on_value, &keyspace->env, true,
     FIELD_BYTES(1, value, .min = 1))
@@ -933,7 +931,7 @@ MESSAGE(67, IN_TRANSIT, in_transit, NO_KEY, EPOCH_NONE,
 
 /* A message of a quorum round or of a recovery, between two members that do not reach each other.
  * The sender gives it to a third member, which passes it on. The header has the partition, the
- * request and the flags of the inner message. From feature level 3. */
+ * request and the flags of the inner message. */
 MESSAGE(68, RELAY, relay, NO_KEY, EPOCH_ANY,
         on_relay, keyspace, it->sender != it->receiver,
     FIELD_NUMBER(1, uint16_t, sender)

@@ -72,8 +72,7 @@ struct op {
     bool wants_access; /* OP_GET: the result carries `access`. */
     bool is_local;     /* Fail instead of forwarding, so that this replica's copy takes part. */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
-    /* In each replica set, R and W are the defaults or a majority, whichever is larger. Only
-     * release 2.2 and earlier, which ignore this flag, then use `r` and `w`. */
+    /* In each replica set, R and W are the defaults or a majority, whichever is larger. */
     bool needs_majority;
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */

@@ -33,7 +33,7 @@ enum outcome {
     OUTCOME_END,          /* One past the last outcome. */
 };
 
-/* Version 2.0 closes the connection if a message has a later outcome. */
+/* A peer closes the connection if a message has a later outcome. */
 #define OUTCOME_FOR_PEER_MAX OUTCOME_SCRIPT_LOST
 
 /* Return true if too few replicas have responded, whether they are missing or slow. */

@@ -55,9 +55,8 @@ struct txn_request {
     bool has_fixed_deadline;
     /* The request overwrites its only key, and the caller has another way to do that. It therefore
      * ends after its first failed attempt, and with OUTCOME_CONFLICT instead of waiting for another
-     * transaction. Only a peer of version 2.2, or the loss of a peer, causes further attempts.
-     * The result comes within twice `timeout_ms`, and is OUTCOME_UNCERTAIN if none is known by
-     * then. */
+     * transaction. Only the loss of a peer causes further attempts. The result comes within twice
+     * `timeout_ms`, and is OUTCOME_UNCERTAIN if none is known by then. */
     bool tries_once;
     /* Also call the waiter, with a NULL result, when the request first joins a batch of this node.
      * A request that the waiter then starts for one of the keys can join the same batch. */

@@ -10,7 +10,6 @@
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/membership/feature_level.h"
 
 /* Return the digest of the key's slot, or 0 if it may not describe what a read would find. A range
  * tombstone changes records without changing the digest. */
@@ -29,19 +28,11 @@ static uint64_t usable_digest(const struct store *store, struct bytes key)
  * therefore omit tombstones, which the replicas collect at different times. The payload of any
  * other type can name pages or TTLs, which the write must release. The allowed flags concern only
  * the rank. */
-static bool is_one_plain_string(const struct object *object)
+bool digest_write_is_possible(const struct object *object)
 {
     return object->versions_count == 1 && object->versions[0].kind == VERSION_VALUE &&
            object->versions[0].type == VALUE_STRING &&
            (object->versions[0].flags & ~(VERSION_HAS_ORIGIN | VERSION_TRANSACTIONAL)) == 0;
-}
-
-bool digest_write_is_possible(const struct store *store, const struct object *local)
-{
-    const struct quorum_io *io = &store->env->options.io;
-
-    return is_one_plain_string(local) && io->feature_level != NULL &&
-           io->feature_level(io->context) >= FEATURE_LEVEL_2_1;
 }
 
 const struct record_digest *digest_write_report(const struct store *store, struct bytes key,
@@ -49,7 +40,7 @@ const struct record_digest *digest_write_report(const struct store *store, struc
 {
     struct record_digest digest = {.slot = usable_digest(store, key)};
 
-    if (digest.slot == 0 || !is_one_plain_string(local)) {
+    if (digest.slot == 0 || !digest_write_is_possible(local)) {
         return NULL;
     }
     digest.checksum = summary_checksum(key, local).all;
@@ -105,7 +96,7 @@ bool digest_write_accepts(struct store *store, const struct message *write, stru
     /* The digest omits residual dots, which the new record must keep. */
     bool may_have_residual = summary_slot_has_residual(store->summary, key_slot(write->key));
     if (!is_same || may_have_residual || key_is_internal(write->key) ||
-        !is_one_plain_string(&described) || !replaces_previous(store, write)) {
+        !digest_write_is_possible(&described) || !replaces_previous(store, write)) {
         return false;
     }
     *before = described;

@@ -22,8 +22,8 @@ struct record_digest;
 struct store;
 
 /* Return true if a write could describe `local`, so that its query should ask for digests. The
- * record must be one plain string, and the cluster must have adopted feature level 1. */
-bool digest_write_is_possible(const struct store *store, const struct object *local);
+ * record must be one plain string. */
+bool digest_write_is_possible(const struct object *object);
 /* Return the digest of `local`, the current record of `key`, in the step's arena. Return NULL if
  * the record is not one plain string, or if the digest of its slot cannot be used. */
 const struct record_digest *digest_write_report(const struct store *store, struct bytes key,

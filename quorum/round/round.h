@@ -258,7 +258,7 @@ bool round_repair_changes_local(const struct round *round, const struct object *
 bool round_replace_untrusted(struct round *round, const struct merged *merged);
 /* Return true if replicas have not reported on a dot that another response revealed. The round then
  * asks them for complete responses (record/response.h), and may call back. This happens at most
- * once for an owner, unless a replica runs a release before 2.2. */
+ * once for an owner. */
 bool round_ask_unreported(struct round *round, const struct merged *merged);
 /* Continue the round without the replicas in `mask`, until the others form `need`. May call back.
  * Return false, and change nothing, if the others are too few. */

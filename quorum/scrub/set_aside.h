@@ -18,8 +18,7 @@
  *
  * The final round repeats the survey, and also excludes other nodes as the rebuild of one vnode
  * does (model/rebuild_lock_model.py). A node that must keep its store never reaches that round, and
- * so does not hold back one that may go. Version 2.1 grants the same requests, but does not read
- * its disk for them. The decision is not stored, so a restart decides again.
+ * so does not hold back one that may go. The decision is not stored, so a restart decides again.
  *
  * The store may later be deleted for its space, but only while the other replicas still have what
  * they had in the final round. The *proof* is therefore a digest of the replicas of this node's

@@ -22,7 +22,7 @@
  * A vnode with records in a corrupt table file has a drop phase (KIND_DROP) in place of the push
  * phase, because the other replicas have proved that they have its writes (scrub/set_aside.h). It
  * drops all its records, waits for the node's restart, and drops them again, now with compaction.
- * It is then filled (fill.h), and merges. The phase is stored, from feature level 3 on. */
+ * It is then filled (fill.h), and merges. The phase is stored. */
 #pragma once
 
 #include "base/bytes.h"
@@ -43,10 +43,10 @@ struct rebuild_state {
     /* The dots that all replicas had when the vnode discarded its dot set. They return to the dot
      * set when the rebuild ends, and are stored until then. */
     struct dotset common_dots;
-    struct lost_keys lost; /* It is stored from feature level 2 on. */
-    bool awaits_restart;   /* The drop phase has begun in this process. */
-    bool is_dropped;       /* It has ended in this process, so a fill may follow. */
-    bool has_lost_data;    /* A rebuild after a data loss follows the drop phase. */
+    struct lost_keys lost;
+    bool awaits_restart; /* The drop phase has begun in this process. */
+    bool is_dropped;     /* It has ended in this process, so a fill may follow. */
+    bool has_lost_data;  /* A rebuild after a data loss follows the drop phase. */
 };
 
 extern const struct transfer_kind KIND_CORRUPTION;

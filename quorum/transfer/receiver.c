@@ -100,10 +100,9 @@ struct receiver {
     /* The following fields matter only if a store has a corrupt file. */
     struct dotset sender_dots; /* The dot set in the sender's first response. */
     bool has_sender_dots;
-    bool has_gained_dots;         /* The vnode has gained the dots of an earlier sender. */
-    bool sender_skips_unreadable; /* The sender can continue after an unreadable range. */
-    bool has_unreadable_range;    /* The sender could not read all keys before the cursor. */
-    bool is_exact; /* A scan has failed on either side: see struct digest_comparison. */
+    bool has_gained_dots;      /* The vnode has gained the dots of an earlier sender. */
+    bool has_unreadable_range; /* The sender could not read all keys before the cursor. */
+    bool is_exact;             /* A scan has failed on either side: see struct digest_comparison. */
 
     struct chunk_merge merge;
     struct pending_request scan; /* The latest local scan, and the loads that follow it. */
@@ -585,8 +584,7 @@ static void sender_done_in_part(struct receiver *receiver)
     receiver->is_exact = true;
     receiver->cost_left = 0;
     receiver_restart(receiver);
-    receiver->hooks->on_partly_copied(receiver->context, sender, &receiver->sender_dots,
-                                      receiver->sender_skips_unreadable);
+    receiver->hooks->on_partly_copied(receiver->context, sender, &receiver->sender_dots);
 }
 
 /* A leaving member sends its recent log entries with the last chunk (hand_over_log in send.c). Add
@@ -664,8 +662,6 @@ static void skip_equal(struct receiver *receiver, const struct message_chunk *re
         dotset_copy(&receiver->sender_dots, &response->vector->vector);
         receiver->has_sender_dots = true;
     }
-    receiver->sender_skips_unreadable =
-        response->digests != NULL && response->digests->sends_past_gaps;
     receiver->hooks->on_compared(receiver->context, difference.cost);
     receiver->slot_end = difference.end;
     receiver->cost_left = difference.cost;
@@ -1190,15 +1186,11 @@ static void on_response(struct pending_request *pending, uint16_t from,
     if (receiver->merge.chunk != NULL) {
         return;
     }
-    /* A sender of version 2.1 refuses at an unreadable range, instead of continuing after it. */
-    bool is_unreadable = message->refusal.reason == REFUSE_UNREADABLE;
-    receiver->is_exact |= is_unreadable && !receiver->rules.accepts_unreadable_ranges;
-    if (is_unreadable && receiver->rules.accepts_unreadable_ranges && receiver->has_sender_dots &&
-        !receiver->sender_skips_unreadable) {
-        sender_done_in_part(receiver);
-    } else {
-        receiver->hooks->on_refused(receiver->context, message->refusal.reason);
+    if (message->refusal.reason == REFUSE_UNREADABLE &&
+        !receiver->rules.accepts_unreadable_ranges) {
+        receiver->is_exact = true;
     }
+    receiver->hooks->on_refused(receiver->context, message->refusal.reason);
 }
 
 /* The request waits for a slow link or for a commit, which has made progress. Its timeout therefore

@@ -90,10 +90,8 @@ struct receiver_hooks {
     void (*on_copied)(void *context, uint16_t sender, bool is_corrupt);
     /* Like on_copied, but the sender had an unreadable range, and the vnode has gained no dots.
      * `dots` is borrowed, and is what the sender had applied when this process began to copy from
-     * it. `has_readable` is false if the sender runs version 2.1, which stops at the first such
-     * range. */
-    void (*on_partly_copied)(void *context, uint16_t sender, const struct dotset *dots,
-                             bool has_readable);
+     * it. */
+    void (*on_partly_copied)(void *context, uint16_t sender, const struct dotset *dots);
     /* The copy of a leaving member has been read to its end, but an unreadable local record can be
      * restored only after another leaving member has been read too. The owner must change the
      * sender, and return to this one later. */

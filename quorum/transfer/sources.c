@@ -401,8 +401,7 @@ void sources_forget_unreadable(struct transfers *transfers, struct transfer *tra
     transfer->sources.unreadable = NULL;
 }
 
-bool sources_on_partly_copied(struct transfer *transfer, uint16_t sender, const struct dotset *dots,
-                              bool has_readable)
+bool sources_on_partly_copied(struct transfer *transfer, uint16_t sender, const struct dotset *dots)
 {
     const struct vnode *vnode = &transfer->all->vnodes->partitions[transfer->partition];
     unsigned count, source = 0;
@@ -427,9 +426,6 @@ bool sources_on_partly_copied(struct transfer *transfer, uint16_t sender, const 
         return true;
     }
     mask_add(&unreadable->uncounted, source);
-    if (!has_readable) {
-        mask_add(&unreadable->unread, source);
-    }
     return false;
 }
 
@@ -444,11 +440,9 @@ static void give_up_unreadable(struct transfers *transfers, struct transfer *tra
     const uint16_t *sources = transfer->kind->sources(transfer, &count);
 
     for (unsigned i = 0; i < count; i++) {
-        if (mask_has(unreadable->uncounted, i) && !mask_has(unreadable->unread, i)) {
+        if (mask_has(unreadable->uncounted, i)) {
             log_archive_note_unlogged(transfers->vnodes, partition, &unreadable->dots[i]);
             vnode_join_vector(&transfers->vnodes->partitions[partition], &unreadable->dots[i]);
-        }
-        if (mask_has(unreadable->uncounted, i)) {
             transfers->receiver_hooks->on_copied(transfer, sources[i], false /* is_corrupt */);
         }
     }
@@ -495,7 +489,7 @@ void sources_end_pass(struct transfers *transfers, struct transfer *transfer)
         unreadable->retry_ns =
             env->now.ns + ((uint64_t)PASS_RETRY_MS << unreadable->passes) * NS_PER_MS;
         unreadable->passes = MIN(unreadable->passes + 1, (unsigned)PASSES_MAX);
-        unreadable->uncounted = unreadable->unread = 0;
+        unreadable->uncounted = 0;
         transfer->sources.merged_count = 0;
         transfer->sources.repeats = 0;
     }

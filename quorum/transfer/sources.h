@@ -29,11 +29,10 @@ struct unreadable_sources {
     struct dotset dots[QUORUM_REPLICAS_MAX]; /* What each had applied when it was first copied. */
     uint32_t known;                          /* The sources that have an entry in `dots`. */
     uint32_t uncounted;                      /* Those whose copy has not counted in this pass. */
-    uint32_t unread;   /* Those that run version 2.1, and have not sent all readable records. */
-    unsigned passes;   /* The passes that have failed, up to a limit. */
-    uint64_t retry_ns; /* The next pass begins no sooner. */
-    bool is_blocked;   /* An alert names the partition. The passes continue. */
-    bool is_accepted;  /* An operator has accepted the loss of the unreadable records. */
+    unsigned passes;                         /* The passes that have failed, up to a limit. */
+    uint64_t retry_ns;                       /* The next pass begins no sooner. */
+    bool is_blocked;  /* An alert names the partition. The passes continue. */
+    bool is_accepted; /* An operator has accepted the loss of the unreadable records. */
 };
 
 /* What a transfer knows of its sources. Only `merged` is stored. `refused` is indexed like the
@@ -111,10 +110,10 @@ void sources_end_pass(struct transfers *transfers, struct transfer *transfer);
 /* Record that the whole copy of `sender` has been merged. `is_corrupt` means that the vnode has
  * gained no dots from it. */
 void sources_on_copied(struct transfer *transfer, uint16_t sender, bool is_corrupt);
-/* Record that `sender`, which has applied `dots`, could not read a part of its copy. `has_readable`
- * states that it has sent the rest. Return true if the copy counts all the same. */
-bool sources_on_partly_copied(struct transfer *transfer, uint16_t sender, const struct dotset *dots,
-                              bool has_readable);
+/* Record that `sender`, which has applied `dots`, has sent all but an unreadable part of its copy.
+ * Return true if the copy counts all the same. */
+bool sources_on_partly_copied(struct transfer *transfer, uint16_t sender,
+                              const struct dotset *dots);
 /* Skip the current sender for a while, and try another. */
 void sources_on_postponed(struct transfer *transfer);
 /* Record that the current sender has refused. Nothing needs to be stored for that. */

@@ -94,12 +94,11 @@ static void on_copied(void *context, uint16_t sender, bool is_corrupt)
     transfer_save(transfer->all, transfer);
 }
 
-static void on_partly_copied(void *context, uint16_t sender, const struct dotset *dots,
-                             bool has_readable)
+static void on_partly_copied(void *context, uint16_t sender, const struct dotset *dots)
 {
     struct transfer *transfer = context;
 
-    if (sources_on_partly_copied(transfer, sender, dots, has_readable)) {
+    if (sources_on_partly_copied(transfer, sender, dots)) {
         on_copied(transfer, sender, false /* is_corrupt */);
     } else {
         transfer_save(transfer->all, transfer);

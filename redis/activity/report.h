@@ -28,8 +28,8 @@ enum report_figure {
     REPORT_CATCH_UP_ETA_MS,
     REPORT_CPU_PERCENT,
     REPORT_MEMORY_BYTES,
-    REPORT_SNAPSHOTS,     /* The open ones. A node of 2.0 reports none. */
-    REPORT_HINTS_PENDING, /* A node before 2.2 reports 0 for this figure and the next. */
+    REPORT_SNAPSHOTS, /* The open ones. */
+    REPORT_HINTS_PENDING,
     REPORT_READ_REPAIRS,  /* Since the node has started. */
     REPORT_SYNC_US,       /* See activity_sync_us. A node before 2.3 reports 0. */
     REPORT_SIBLING_READS, /* Since the start. A node before 3.0 reports 0 for these three. */

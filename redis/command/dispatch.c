@@ -219,7 +219,7 @@ static bool check_node(struct invocation *in)
 
 static bool check_feature_level(struct invocation *in)
 {
-    uint8_t level = clients_view(in->clients)->agreed->feature_level;
+    uint8_t level = feature_level_in_use(clients_view(in->clients)->agreed->feature_level);
 
     if (in->command->feature_level > level && !in->must_hold) {
         reply_error_printf(&in->reply, ERROR_FEATURE_LEVEL, "command", in->command->name,

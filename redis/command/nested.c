@@ -84,17 +84,9 @@ static void audit_attempt(const struct data_call *call)
 
 void nested_run(struct data_call *call)
 {
-    struct data_context *context = call->context;
-
     audit_attempt(call);
     struct buf *reply = await_reply(call, false /* is_internal */);
 
-    if (call->command->traits.access.writes && reply->data[0] != '-') {
-        effects_add(context->effects,
-                    &(struct side_effect){.kind = EFFECT_FLUSH,
-                                          .tag = context->database,
-                                          .first = bytes_of(call->command->name)});
-    }
     buf_put_bytes(call->reply->buf, buf_bytes(reply));
     data_charge_bytes(call, reply->size);
     buf_release(reply);

@@ -109,8 +109,8 @@ struct view_member {
     bool clock_skewed;     /* The offset exceeds max-clock-drift-ms. */
     struct common_options_set differing; /* Where its configuration differs from this node's. */
     /* What the member reports about itself (node/cluster/member_health.h). */
-    bool has_health;   /* The member is live and has sent a report, which version 2.1 does not. */
-    bool disk_is_slow; /* A disk operation has just taken a good part of the request timeout. */
+    bool has_health;       /* The member is live and has sent a report. */
+    bool disk_is_slow;     /* A disk operation has just taken a good part of the request timeout. */
     bool disk_is_too_slow; /* That has lasted for some seconds, as when the disk hangs. */
     bool disk_hangs;       /* It is too slow, and its operations outlast the request timeout. */
     bool is_withdrawn;     /* The member has given up its clients, because of its disk or a stop. */

@@ -4,9 +4,7 @@
  * no harm. Each change interrupts the clients, however. The nodes therefore report their choices in
  * heartbeats, and each chooses the ready member that most of the live members have chosen, or the
  * first of several. A master thus stays until it fails, and a node that returns follows the others.
- *
- * Version 2.0 reports no choice, and always names the first member that is ready. While such a
- * member is live, all nodes do so. Pure. */
+ * Pure. */
 #pragma once
 
 #include "redis/host/cluster_view.h"

@@ -7,8 +7,7 @@
 
 struct member_counts {
     uint16_t own; /* In the latest configuration of this node. */
-    /* Since the monotonic time `common_ns`, the `own` of every member is at least `common`. The
-     * count is 0 below feature level 1, because version 2.0 has fixed durations. */
+    /* Since the monotonic time `common_ns`, the `own` of every member is at least `common`. */
     uint16_t common;
     uint64_t common_ns;
 };

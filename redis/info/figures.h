@@ -330,8 +330,8 @@
         "1 if enough members can vote on a membership change.") \
     SAMPLED(configuration, view->configuration, GAUGE, RINGFORT, "ringfort_configuration_number", \
         "The number of the cluster configuration in effect.") \
-    SAMPLED(feature_level, view->agreed->feature_level, GAUGE, RINGFORT, "ringfort_feature_level", \
-        "The feature level that the cluster has adopted.") \
+    SAMPLED(feature_level, feature_level_in_use(view->agreed->feature_level), GAUGE, RINGFORT, \
+        "ringfort_feature_level", "The feature level that the cluster has adopted.") \
     SAMPLED(feature_level_supported, self->feature_level, GAUGE, RINGFORT, \
         "ringfort_feature_level_supported", "The highest feature level that this node supports.") \
     VARYING(live, SOURCE_MEMBER_LIVE, GAUGE, "ringfort_member_live", "member", \

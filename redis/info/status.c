@@ -688,7 +688,7 @@ void status_put_text(struct clients *clients, struct buf *out)
     buf_printf(out, "configuration:%llu\nn:%u\nr:%u\nw:%u\nconsistency:%s\nsync:%s\n",
                (ull)view->configuration, view->n, view->r, view->w, mode_of(options),
                sync_of(options));
-    buf_printf(out, "feature_level:%u\n", view->agreed->feature_level);
+    buf_printf(out, "feature_level:%u\n", feature_level_in_use(view->agreed->feature_level));
     buf_printf(out, "members:%u, %u live\n", view->present_count, format_live_count(view));
     buf_printf(out, "partitions:%u on this node, %u with a quorum\n", view->partitions_count,
                view->partitions_reachable);
@@ -715,7 +715,7 @@ static void put_json_gossip(const struct verdict *verdict, struct buf *out)
     json_end_array(out);
 }
 
-/* Append what a member reports of its own health. Only a live member of 2.2 or later does that. */
+/* Append what a member reports of its own health. Only a live member does that. */
 static void put_json_report(const struct cluster_view *view, const struct view_member *member,
                             struct buf *out)
 {
@@ -927,7 +927,7 @@ void status_put_json(struct clients *clients, struct buf *out)
     json_put_bool(out, "rebuilding", view->rebuilding);
     json_put_u64(out, "store_epoch", view->identity.store_epoch);
     json_put_u64(out, "configuration", view->configuration);
-    json_put_u64(out, "feature_level", view->agreed->feature_level);
+    json_put_u64(out, "feature_level", feature_level_in_use(view->agreed->feature_level));
     if (status_highest_feature_level(view) > view->agreed->feature_level) {
         struct buf text = arena_buf(&clients->arena, 4096); /* It names at most 16 members. */
         (void)status_put_upgrade(view, &text);

@@ -7,7 +7,7 @@
 #include "redis/session/env.h"
 
 /* Append the verdict and the alerts as `label: text`, then one `label:value` line per fact, then
- * tables of regions and members. The subcommands of release 2.0 match some of these lines. */
+ * tables of regions and members. */
 void status_put_text(struct clients *clients, struct buf *out);
 /* Append the status as one JSON object, followed by a newline. */
 void status_put_json(struct clients *clients, struct buf *out);

@@ -611,11 +611,6 @@ uint32_t pubsub_deliver(struct clients *clients, const struct publication *publi
         }
         return 0;
     }
-    /* An older node accepts such a message from its clients. */
-    if (publication->kind == CHANNEL_NAME &&
-        channels_is_reserved(clients->options, publication->channel)) {
-        return 0;
-    }
     return deliver(clients, clients->pubsub, publication, false /* skips_wildcards */);
 }
 

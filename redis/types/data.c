@@ -32,7 +32,8 @@ uint8_t data_feature_level(const struct data_call *call)
 {
     const struct data_host *host = &call->context->host;
 
-    return host->feature_level != NULL ? host->feature_level(host->context) : 0;
+    return host->feature_level != NULL ? host->feature_level(host->context)
+                                       : feature_level_supported();
 }
 
 /* ---- Checks: each returns false after writing an error reply ---- */

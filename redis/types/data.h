@@ -65,7 +65,7 @@ struct data_host {
     struct key_access (*access)(const void *context, struct bytes key, int64_t written_ms);
     /* Return true if the commands that add data must be refused. May be NULL. */
     bool (*is_out_of_memory)(const void *context, uint8_t database);
-    /* Return the feature level that the cluster has adopted. NULL stands for level 0. */
+    /* Return the feature level that the cluster has adopted. NULL stands for the highest one. */
     uint8_t (*feature_level)(const void *context);
     /* Run a command without `apply` (redis/command/nested.h). NULL if the host has no handlers. */
     void (*run_handler)(struct data_call *call);

@@ -12,7 +12,7 @@ enum side_effect_kind {
     EFFECT_EVENT,   /* tag: database; number: enum notify_class; first: event; second: key. */
     EFFECT_PUBLISH, /* tag: 1 for a shard channel; first: channel; second: message; number: 1 if the
                        reply is to be the number of receivers. */
-    /* number: keyspace hits. The last result of a program adds, and version 2.0 ignores, first: the
+    /* number: keyspace hits. The last result of a program adds first: the
      * program's uses of keys (key_uses.h); second: if there is a limit of size, a varint with the
      * bytes by which it has shrunk keys. */
     EFFECT_HITS,
@@ -27,13 +27,13 @@ enum side_effect_kind {
     EFFECT_BLOCK,
     EFFECT_UNDO,    /* Releases before 3.0 add it to a blocking pop. It is ignored. */
     EFFECT_WRITTEN, /* first: an encoded key for which clients may be waiting. */
-    EFFECT_FLUSH,   /* For the audit log of 1.0. tag: the database; first: the command's name. */
+    EFFECT_FLUSH,   /* Ignored. It occurs in the results that earlier releases have stored. */
     EFFECT_EXPIRED_FIELDS, /* number: the expired hash fields that were removed. */
     /* The client has tracking on (cache_effects.h). tag: enum cache_use; number: the stored expiry
      * time; first: the encoded key; second: its stored state. */
     EFFECT_TRACKED,
     EFFECT_TIME, /* While users compete. number: the microseconds for which the program has run. */
-    /* Accompanies EFFECT_BLOCK, from feature level 2 on. first: the condition; number: retry_ms. */
+    /* Accompanies EFFECT_BLOCK. first: the condition; number: retry_ms. */
     EFFECT_BLOCK_CONDITION,
     EFFECT_KINDS_COUNT,
 };

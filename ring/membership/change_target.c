@@ -71,7 +71,7 @@ static void compute_target(const struct configuration *configuration, const bool
 }
 
 /* Return a digest, which is never 0, of all that the planner reads besides the current table and
- * the disks. It is even for a direct target, which version 2.1 therefore takes for outdated. */
+ * the disks. It is even for a direct target. */
 static uint64_t digest_input(const struct configuration *configuration, bool is_direct)
 {
     struct buf text;

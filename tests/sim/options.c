@@ -32,7 +32,7 @@ static const char USAGE[] =
     "                    collections, settling, caches, scans, convergent, regions, outdated,\n"
     "                    bystanders, hung, changes, racks, transfers, undo, quiet, overwrites,\n"
     "                    hot, sparse, unsynced, abandoned, bridge, flushes, evictions, copysets,\n"
-    "                    commits, large, unwritten, paths, hints, retries,\n"
+    "                    commits, large, unwritten, paths, hints, retries, upgrade,\n"
     "                    or random, with which the seed decides\n"
     "  --with A,B,...    add these faults if the cluster can tolerate them: kill, power,\n"
     "                    power-all, stop, pause, partition, link, reset, half-open, stall,\n"

@@ -151,11 +151,11 @@ struct sim {
         /* Next node to join, next node to leave, number of nodes that left. */
         unsigned next, leaver, left;
         unsigned first_leaver;
-        unsigned returned; /* The node that has left and joined again; 0 if none. */
-        struct map chosen; /* Configuration number -> nonzero hash. */
-        bool leaving;      /* A leave or remove is in progress. */
-        unsigned turn;     /* Index of the next cluster-wide change. */
-        bool is_upgraded;
+        unsigned returned;     /* The node that has left and joined again; 0 if none. */
+        struct map chosen;     /* Configuration number -> nonzero hash. */
+        bool leaving;          /* A leave or remove is in progress. */
+        unsigned turn;         /* Index of the next cluster-wide change. */
+        bool has_served;       /* Some node has served. */
         unsigned reshape_turn; /* Index of the next change that follows the upgrade. */
     } members;
     struct replica_moves *moves;

@@ -24,10 +24,11 @@ python_test(upgrade_rolling rolling.py $<TARGET_FILE:ringfort>
             $<TARGET_FILE:ringfort-newer> $<TARGET_FILE:check_history> $<TARGET_FILE:store_dump> --quick)
 python_test(upgrade_stored_data stored_data.py $<TARGET_FILE:ringfort> $<TARGET_FILE:skew>)
 python_test(upgrade_stores_of_1_0 stores_of_1_0.py $<TARGET_FILE:ringfort>)
+python_test(upgrade_seven_nodes seven_nodes.py $<TARGET_FILE:ringfort>)
 python_test(upgrade_migrate migrate.py $<TARGET_FILE:ringfort>)
 python_test(upgrade_configuration_files configuration_files.py $<TARGET_FILE:ringfort>)
 python_test(upgrade_releases releases.py)
 set_tests_properties(upgrade_rolling upgrade_stored_data upgrade_stores_of_1_0 upgrade_configuration_files
-                     upgrade_migrate PROPERTIES TIMEOUT 420)
+                     upgrade_migrate upgrade_seven_nodes PROPERTIES TIMEOUT 420)
 waits(50 upgrade_rolling)
 waits(25 upgrade_stored_data)

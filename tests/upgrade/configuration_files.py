@@ -15,7 +15,7 @@ import re
 import tempfile
 
 from chaos.lab import Lab, enter_user_namespace
-from chaos.support.checks import check, check_equal, count
+from chaos.support.checks import check, count
 from chaos.support.node import Node
 from chaos.support.processes import ROOT, read_text, tail
 from chaos.support.waiting import wait_until
@@ -91,6 +91,8 @@ OMITTED = {
     "advertise-replica",
     "shutdown-delay-ms",
 }
+# The upgrade to 3.0 tells the operator to remove these.
+REMOVED = re.compile(r"background-min-rate|digest-reads|gossip-(?!probe-ms).*")
 STARTED = re.compile(r"serving: member")
 
 
@@ -126,9 +128,9 @@ class Machine:
 
 
 def recorded_values():
-    """Return the values of each option in the recordings of this major version."""
+    """Return the values of each option in the recordings from 2.0 on."""
     values = collections.defaultdict(list)
-    for path in sorted(GOLDEN.glob("2.*/ringfort.conf")):
+    for path in sorted(GOLDEN.glob("[!1]*/ringfort.conf")):
         for option, value in (line.split(" = ") for line in path.read_text().splitlines()):
             if value not in values[option]:
                 values[option].append(value)
@@ -141,7 +143,7 @@ def each_recorded_value_starts_a_node(machine):
     columns = [
         [f"{option} = {value}" for value in values]
         for option, values in recorded_values().items()
-        if option not in dependent
+        if option not in dependent and not REMOVED.fullmatch(option)
     ]
     for number, row in enumerate(itertools.zip_longest(*columns)):
         lines = list(filter(None, row))
@@ -152,13 +154,7 @@ def each_recorded_value_starts_a_node(machine):
 def each_deployment_starts_a_node(machine):
     for name, text in DEPLOYMENTS.items():
         with machine.running(name, text, instances=2 if name == "instances" else 1) as log:
-            check("cannot be opened" not in log and "retired" not in log, log)
-
-
-def a_retired_option_causes_a_warning(machine):
-    with machine.running("retired", "digest-reads = yes\nbackground-min-rate = 5000\ngossip-health-max = 8") as log:
-        retired = re.findall(r"the option (\S+) is retired", log)
-        check_equal(retired, ["digest-reads", "background-min-rate", "gossip-health-max"], "the warnings")
+            check("cannot be opened" not in log, log)
 
 
 def an_upgraded_node_leaves_its_neighbours_port_alone(machine):
@@ -178,7 +174,6 @@ def body():
             [
                 each_recorded_value_starts_a_node,
                 each_deployment_starts_a_node,
-                a_retired_option_causes_a_warning,
                 an_upgraded_node_leaves_its_neighbours_port_alone,
             ],
             Machine(program, directory),

@@ -151,11 +151,7 @@ class Operator:
         self.replace_program(chaos, index, program, action, take_down, admit)
         if index == 0 and chaos.copies:
             for tool in chaos.copies.tools():
-                number = chaos.random.choice((signal.SIGTERM, signal.SIGKILL))
-                # Excuse: A follower of the earlier release is killed, and never interrupted under load. Up to 2.2, it
-                # could take a key for lost that it had deleted, and then marked its target as incomplete.
-                is_earlier = tool in chaos.copies.followers and action.startswith("upgraded")
-                chaos.kill_tool(tool, signal.SIGKILL if is_earlier else number)
+                chaos.kill_tool(tool, chaos.random.choice((signal.SIGTERM, signal.SIGKILL)))
             wait_until(lambda: not any(tool.is_killed for tool in chaos.copies.tools()), "the tools are restarted", 300)
             chaos.wait_increments(1)
 
@@ -192,14 +188,8 @@ def release_script(old, new, replace_program, outages):
         level = figure(first, "feature_level")
         operator.clients.wait_steps(STEPS)
         chaos.wait_increments(1)
-        expect(new, first, ("rebalance", "--reshape", "--plan"), *((1, "finalize-upgrade") if level == 0 else (0,)))
-        if level == 0:
-            expect(
-                new, first, ("finalize-upgrade",), 0, "has feature level 0", "restart all nodes with the new version"
-            )
+        expect(new, first, ("rebalance", "--reshape", "--plan"), 0)
         operator.roll(order, new, "upgraded")
-        # Excuse: Followers are not tested during a join beside nodes of release 2.1, which loses log entries when a
-        # partition moves. mixed.py has such joins, without followers.
         operator.join(chaos.nodes[3], new)
         operator.roll(chaos.pick(4), old, "downgraded")
         operator.roll(chaos.pick(4), new, "upgraded again")

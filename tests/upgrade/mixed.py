@@ -16,7 +16,6 @@ from tests.upgrade.stored_data import call_all, figure
 SLOWDOWN = 4
 OPTIONS = {"partitions": 32, "request-timeout-ms": 1000 * SLOWDOWN}
 CLEANUP_SYNC_S = 0.4
-# Release 2.1 does not know the first setting, and ignores the second.
 SETTINGS = {"redis-version": "7.2.4", "stream-node-max-bytes": "8192"}
 
 

@@ -93,8 +93,9 @@ def record(ringfort, unit_test):
     write_lines(directory / "ringfort.conf", configuration_lines())
     run([unit_test], cwd=ROOT, env={**os.environ, "RECORD_RELEASE": str(directory)})
     run(module_command("tests.upgrade.stored_data", ringfort, "--record", directory), 300, cwd=ROOT)
+    run(module_command("tests.upgrade.seven_nodes", ringfort, "--record"), 300, cwd=ROOT)
     RELEASES.write_text(f"{RELEASES.read_text()}{release} {digest(directory)}\n")
-    print(f"Recorded {directory.relative_to(ROOT)}. Commit it together with {RELEASES.relative_to(ROOT)}.")
+    print(f"Recorded {directory.relative_to(ROOT)}. Commit all changes in {HERE.relative_to(ROOT)}.")
 
 
 def verify():

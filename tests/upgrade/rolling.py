@@ -33,14 +33,12 @@ def arguments():
     parser = argparse.ArgumentParser(prog="./dev upgrade", description=__doc__)
     for program in ("ringfort", "newer", "checker", "store_dump"):
         parser.add_argument(program, type=os.path.realpath, help=argparse.SUPPRESS)
-    older = parser.add_mutually_exclusive_group()
-    older.add_argument(
+    parser.add_argument(
         "--from",
         dest="old",
         metavar="RELEASE|COMMIT|PROGRAM",
-        help="the older version, such as 2.0 (default: the latest earlier release)",
+        help="the older version, from 2.3 on (default: the latest earlier release)",
     )
-    older.add_argument("--skip-release", action="store_true", help="begin with the release before the latest")
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="run only these parts")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="repeat an earlier run's choices")
     parser.add_argument(
@@ -55,7 +53,7 @@ def older_program(given):
     """Return the program to upgrade from, and the arguments that select it."""
     if given.old is None and given.quick:
         return given.ringfort, "--quick "
-    old = given.old or earlier_releases()[-2 if given.skip_release else -1]
+    old = given.old or earlier_releases()[-1]
     return os.path.realpath(old if os.path.isfile(old) else built(old)[1]), f"--from {old} "
 
 

@@ -40,6 +40,7 @@ OPTIONS = {
     "request-timeout-ms": 20000,
     "cache-bytes": "16mb",
 }
+BASE_LEVEL = 3  # A node uses it in place of any lower feature level.
 YEAR_2200_MS = 7258118400000
 ELEMENTS = [f"element-{number:04}-{'x' * 40}" for number in range(400)]  # Enough for several pages.
 PAIRS = [text for element in ELEMENTS for text in (element, "value")]
@@ -388,9 +389,8 @@ def has_exact_size(node):
 def check_since_2_0(cluster, tokens):
     """Check what release 1.0 did not store."""
     first = cluster.nodes[0]
-    check_equal(
-        [node.status()["feature_level"] for node in cluster.nodes], [tokens["feature_level"]] * 4, "the feature level"
-    )
+    level = max(tokens["feature_level"], BASE_LEVEL)
+    check_equal([node.status()["feature_level"] for node in cluster.nodes], [level] * 4, "the feature level")
 
     for writer, acknowledged in enumerate(tokens["acknowledged"]):
         left, right = map(int, call_all(first, [("MGET", *pair_of(writer))])[0])

@@ -94,7 +94,6 @@ def body():
     with StoppedCluster(os.path.abspath(sys.argv[1])) as cluster:
         with tarfile.open(GOLDEN / "1.0-upgraded/stages.tar.xz") as archive:
             archive.extractall(cluster.directory)
-        check_subcommand(cluster, 2, REMEDY, "prepare-upgrade", "-h", cluster.nodes[0].host)
         test_directories(cluster)
         start_all(cluster, cluster.binary)
         test_backup(cluster)

@@ -154,14 +154,6 @@ STEPS = [
         counts={"operations": counted("upgrade_operations")},
     ),
     Step(
-        "upgrade/skip",
-        "The same from the release before the last, with the default options",
-        "./dev upgrade --skip-release --only defaults",
-        7,
-        repeats_after=Change.FORMAT,
-        counts={"operations": counted("upgrade_operations")},
-    ),
-    Step(
         "crash",
         "Power failures and failing system calls",
         "./dev crash --minutes {minutes}",

@@ -202,9 +202,7 @@ class QualifyTest(unittest.TestCase):
             ("gossip/datagram.c", "The encoder is gone"),
         ):
             self.commit(name, text)
-            self.assertEqual(
-                self.steps_that_run(), ["test/short", "sim", "bad-week", "upgrade", "upgrade/skip", "test"], name
-            )
+            self.assertEqual(self.steps_that_run(), ["test/short", "sim", "bad-week", "upgrade", "test"], name)
 
     def test_the_whole_suite_is_repeated_only_when_nothing_else_fails(self):
         first = self.commit("node/loop.c")

@@ -96,8 +96,7 @@ function drawFlushes(status) {
   drawList("flushes", replies.flushes, [
     ["th", "Time"], ["th", "Command"], heading("Keys", "An estimate of the keys that it has deleted"), heading("Disk", "On all nodes together"),
     heading("Time left", "Until the first node gives it up, after flush-undo-s"), ["th.undo", "To undo it"],
-  ], (flushes) => flushes.map(row), ...(status.feature_level > 0 ? ["No flushed keys are kept."]
-    : ["No flushed keys are reported. Nodes of version 2.0 report none; ", element("code", "ringfort undo-flush --list"), " asks them too."]));
+  ], (flushes) => flushes.map(row), "No flushed keys are kept.");
 }
 
 export function drawRecovery(status, activity) {

@@ -6,7 +6,6 @@
 #include "redis/session/call.h"
 #include "redis/session/invocation.h"
 #include "redis/session/survey.h"
-#include "ring/membership/feature_level.h"
 
 #include <stdlib.h>
 
@@ -80,11 +79,9 @@ struct collector {
     struct buf tallies;
 };
 
-/* A node of 2.0 does not know this survey. */
 static bool is_reporting(const struct cluster_view *view, uint16_t member)
 {
-    return member < view->members_count && view->members[member].live &&
-           view->members[member].feature_level >= FEATURE_LEVEL_2_1;
+    return member < view->members_count && view->members[member].live;
 }
 
 static void collect(void *context, const struct kept_flush *flush)

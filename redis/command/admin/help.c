@@ -297,9 +297,6 @@ void help_config_reference(struct buf *out)
                     "These options exist for tests and developers. Keep their defaults, unless "
                     "this manual advises a change.\n\n");
     put_option_table(out, OPTION_INTERNAL, NULL);
-    buf_printf(out, "\n## Retired options\n\nThese options of earlier releases have no effect. A "
-                    "node accepts them, and logs a warning if it starts with one.\n\n");
-    put_option_table(out, OPTION_RETIRED, NULL);
     buf_printf(
         out, "\n## Ignored Redis settings\n\n`CONFIG SET` stores these settings for all nodes and "
              "`CONFIG GET` reports them, but they have no effect:\n\n");

@@ -330,7 +330,7 @@ static enum run admit(struct invocation *in, struct change_request *request, uns
         return invocation_syntax_error(in);
     }
     /* The request of a member that returns is never proposed, which would check this. */
-    if (request->feature_level < view->agreed->required_level &&
+    if (request->feature_level < feature_level_in_use(view->agreed->required_level) &&
         reply_if_error(in, request, change_request_error(view->agreed, request))) {
         return RUN_REPLIED;
     }
@@ -419,9 +419,6 @@ enum run run_rf_join(struct invocation *in)
     }
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
     bool follows = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "follow");
-    if (!plan_only && !follows && proof.data != NULL && version.data == NULL) {
-        version = BYTES_LITERAL("1.0"); /* It is the only version that does not name itself. */
-    }
     if (version.data != NULL && reply_if_error(in, &request, version_problem(version))) {
         return RUN_REPLIED;
     }

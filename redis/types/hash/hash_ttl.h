@@ -2,7 +2,7 @@
  *
  * member.h stores the TTLs and hides the expired fields. Errors are those of Redis 8.4, and
  * keyspace events are those of Valkey 9.1. Each command has FIELDS, the number of fields, and the
- * fields. From feature level 2 on, options may follow those too. It is an error if that number is
+ * fields. Options may follow those too. It is an error if that number is
  * wrong, if a time is negative or overflows, or if the key is no hash. */
 #pragma once
 

@@ -11,8 +11,8 @@
  *     G | 2 | escaped consumer | ID  empty
  *     G | 3 | delivery time u64 | ID empty
  *
- * Only XREADGROUP with CLAIM needs the index by time, so a group has none until that is first used,
- * which requires feature level 2. The index is then built in steps, up to the group's indexed ID.
+ * Only XREADGROUP with CLAIM needs the index by time, so a group has none until that is first used.
+ * The index is then built in steps, up to the group's indexed ID.
  *
  * Other integers are varints, and times are in Unix ms. The escaped name has 0xff after each zero
  * byte and ends with two zero bytes, so it sorts like the name and is no prefix of another. No

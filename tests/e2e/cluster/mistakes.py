@@ -100,16 +100,6 @@ def a_member_with_another_option_raises_an_alert(cluster):
     wait_until(lambda: not any(alerts(node, "unequal_options") for node in cluster), "the alert ends")
 
 
-def a_retired_option_causes_only_a_warning(cluster):
-    node, warning = cluster[2], "the option background-min-rate is retired"
-    check(warning not in read_text(node.log), "there is no warning without the option")
-    node.terminate()
-    node.start("--background-min-rate", "5000")
-    node.wait_serving()
-    wait_until(lambda: warning in read_text(node.log), "the node logs a warning")
-    cluster.wait_all_live()
-
-
 def a_node_that_could_not_connect_is_not_admitted(cluster):
     for options, key in (
         ([], "cluster-name = prod"),
@@ -188,7 +178,6 @@ def run_all():
             [
                 every_subcommand_refuses_another_cluster,
                 a_member_with_another_option_raises_an_alert,
-                a_retired_option_causes_only_a_warning,
                 a_node_that_could_not_connect_is_not_admitted,
                 a_joining_node_gets_the_options_of_the_cluster,
                 the_majority_keeps_serving_after_a_recovery_in_the_minority,

@@ -18,6 +18,7 @@ static inline void first(struct configuration *made, unsigned members_count, uin
 
     configuration_init(made, members_count, PARTITIONS);
     made->number = 1;
+    made->feature_level = made->required_level = feature_level_supported();
     made->n = n;
     made->r = made->w = (uint8_t)(n / 2 + 1);
     for (unsigned i = 0; i < members_count; i++) {
@@ -47,8 +48,10 @@ struct members {
 /* Return a request about member n`number`. */
 static inline struct change_request wish_of(enum change_kind kind, unsigned number)
 {
-    struct change_request request = {
-        .kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
+    struct change_request request = {.kind = kind,
+                                     .force = true,
+                                     .feature_level = feature_level_supported(),
+                                     .member = {.ring = {.weight = 1}}};
 
     snprintf(request.member.ring.name, sizeof(request.member.ring.name), "n%u", number);
     return request;

@@ -623,6 +623,14 @@ static inline void fake_servers(struct fake *fake, const struct fake_pending *pe
     buf_release(&response);
 }
 
+/* Return the next version of the users, or 0 if transactions are set to fail. */
+static inline uint64_t fake_reserve_users(const struct fake *fake)
+{
+    return fake->txn_outcome == OUTCOME_DONE
+               ? acl_catalog_version(acl_catalog_installed(fake->clients->acl)) + 1
+               : 0;
+}
+
 /* Answer a query, and free its copies. */
 static inline void fake_run(struct fake *fake, const struct fake_pending *pending)
 {
@@ -661,9 +669,7 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
         callback_run(&pending->waiter, &(struct users_shared){.has_majority = true});
         break;
     case CLUSTER_QUERY_RESERVE_USERS:
-        callback_run(
-            &pending->waiter,
-            &(uint64_t){acl_catalog_version(acl_catalog_installed(fake->clients->acl)) + 1});
+        callback_run(&pending->waiter, &(uint64_t){fake_reserve_users(fake)});
         break;
     case CLUSTER_QUERY_DURABLE:
         callback_run(&pending->waiter, &(bool){true});
@@ -803,9 +809,11 @@ static inline void fake_members(struct fake *fake)
     configuration_init(&fake->agreed, FAKE_MEMBERS, 64);
     fake->agreed.number = 1;
     fake->agreed.n = 3;
+    fake->agreed.feature_level = fake->agreed.required_level = feature_level_supported();
     for (unsigned i = 0; i < FAKE_MEMBERS; i++) {
         fake->agreed.members[i].ring = members[i];
         fake->agreed.members[i].status = MEMBER_ACTIVE;
+        fake->members[i].feature_level = feature_level_supported();
     }
     for (uint32_t p = 0; p < 64; p++) {
         struct configured_set *replicas = &fake->agreed.partitions[p].new;

@@ -20,14 +20,8 @@ struct world {
     struct txn_view *view;
     struct buf program, output, text;
     enum attempt attempt;   /* A test sets this to run a blocking command as a lone call. */
-    uint8_t feature_level;  /* 0 unless a test sets it. */
     uint32_t notify_events; /* All classes but o and c, unless a test sets it. */
 };
-
-static inline uint8_t world_feature_level(const void *context)
-{
-    return ((const struct world *)context)->feature_level;
-}
 
 static inline uint64_t no_subscribers(const void *context, bool is_shard, struct bytes channel,
                                       bool cluster_mode)
@@ -55,7 +49,6 @@ static inline struct world *world_new(void)
                                      .type_of = data_type_of,
                                      .access = never_idle,
                                      .subscribers_count = no_subscribers,
-                                     .feature_level = world_feature_level,
                                      .context = world};
     world->notify_events = ~(uint32_t)(NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED);
     prng_init(&world->prng, 1);

@@ -5,7 +5,9 @@
 #include "base/time_units.h"
 #include "node/env/disk_load.h"
 #include "ring/membership/feature_level.h"
+
 #include "tests/lib/fakes/memory.h"
+#include "tests/lib/harnesses/founder.h"
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/lib/harnesses/resp_client.h"
 
@@ -537,10 +539,17 @@ void cluster_deliver(struct cluster *cluster, unsigned index, struct event *even
     event->now_ns = cluster->now_ns;
     event->wall_ms = now_at(cluster, host).wall_ms;
     event->spare_us = host->spare_us;
+    bool hides_levels = cluster->begins_as_2_0 && index == 0;
+    if (hides_levels) {
+        founder_hide_levels(host->core, true /* is_before_step */);
+    }
     if (cluster->hooks.step != NULL) {
         cluster->hooks.step(cluster, index, event, &effects);
     } else {
         node_step(host->core, event, &effects);
+    }
+    if (hides_levels) {
+        founder_hide_levels(host->core, false /* is_before_step */);
     }
     after_step(cluster, index, event->type == EVENT_BATCH_END, &effects);
 }

@@ -81,6 +81,7 @@ struct cluster_hooks {
 };
 
 struct cluster {
+    bool begins_as_2_0; /* See founder.h. Clear it once the cluster serves. */
     /* The caller may change these fields. */
     struct options *options; /* Shared by all hosts, apart from node-name and peer-listen. */
     struct cluster_hooks hooks;

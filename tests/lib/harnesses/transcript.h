@@ -8,8 +8,8 @@
  *                               use `quorum` databases, which have no transactions, and have each
  *                               connection ask for linearizable, so that writes take two rounds
  *     nodes 4 router            make n1 a router
- *     nodes 6 level-0           create the cluster at feature level 0, without copysets
- *     nodes 3 level-1           create the cluster at feature level 1; also level-2 and level-3
+ *     nodes 6 no-copysets       place the partitions as in a cluster that release 2.0 has created
+ *     nodes 3 level-3           stay at feature level 3, as during a rolling upgrade from 2.3
  *     nodes 7 regions=eu:3,us:3,tie:1
  *                               give the nodes racks in these regions, in order: eu/n1, eu/n2, ...
  *     nodes 9 zones             put n1, n4 and n7 in rack a, n2, n5 and n8 in b, the others in c

@@ -71,7 +71,6 @@ struct txn_cluster {
     uint64_t now_ns;
     int64_t wall_offset_ms; /* Added to the wall clocks of all nodes. */
     uint32_t timeout_ms;    /* Of txn_cluster_commit; at first a minute. */
-    uint8_t feature_level;  /* The adopted one; at first 0. */
     enum fate (*filter)(const struct txn_cluster *cluster, const struct envelope *envelope);
     struct txn_cluster_event *queue; /* Messages and disk reads, in order. */
     size_t queue_first, queue_end;

@@ -77,6 +77,7 @@ enum profile {
     PROFILE_LATE_HINTS,      /* A coordinator loses its disk while its fallbacks are away. */
     PROFILE_MIXED,           /* Causal and ordinary commands meet on the same keys. */
     PROFILE_RETRIES,         /* Backups and a consumer go on beside faults that last. */
+    PROFILE_UPGRADE,         /* A rolling upgrade from 2.3 has not been finalized. */
     PROFILES_COUNT,
 };
 

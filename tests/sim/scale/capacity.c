@@ -14,11 +14,10 @@
 #include <string.h>
 
 static const char USAGE[] =
-    "usage: ringfort-capacity --capacity NODES [--founders F] [--level L] [--least PERCENT]\n"
+    "usage: ringfort-capacity --capacity NODES [--founders F] [--copysets 0] [--least PERCENT]\n"
     "Compares NODES, from 4 to 256, with 3 nodes. With --founders, the cluster has the table that\n"
-    "results if it begins with F nodes, and the others join one by one. Feature level 0 has no\n"
-    "copysets. The run fails if cluster-mode clients get less than PERCENT of the throughput per\n"
-    "node of 3 nodes.\n";
+    "results if it begins with F nodes, and the others join one by one. The run fails if\n"
+    "cluster-mode clients get less than PERCENT of the throughput per node of 3 nodes.\n";
 
 /* These times reproduce the costs of a SET and a GET on three nodes in docs/benchmarks.md. */
 enum {
@@ -189,7 +188,7 @@ static void await_replies(uint64_t count)
 
 /* -- The runs. */
 
-static void model_init(unsigned nodes, uint8_t level)
+static void model_init(unsigned nodes, bool has_copysets)
 {
     struct cluster *cluster = &model.cluster;
 
@@ -201,13 +200,14 @@ static void model_init(unsigned nodes, uint8_t level)
     cluster->options->requests_max = 4000;
     cluster->network_ns = NETWORK_NS;
     cluster->overdue_ns = NS_PER_US;
+    cluster->begins_as_2_0 = !has_copysets;
     for (unsigned host = 0; host < nodes; host++) {
-        cluster->hosts[host].feature_level = level;
         cluster_start(cluster, host);
         /* The timers of real nodes do not fire together. */
         cluster_pause(cluster, host, cluster->now_ns + (1 + host % 40) * NS_PER_MS);
     }
     cluster_run(cluster, 1500 * NS_PER_MS);
+    cluster->begins_as_2_0 = false;
     for (unsigned host = 0; host < nodes; host++) {
         ASSERT(cluster_serves(cluster, host));
         for (unsigned peer = 0; peer < nodes; peer++) {
@@ -307,31 +307,30 @@ static void print_partners(void)
 
 int main(int count, char **words)
 {
-    int64_t nodes = 0, level = feature_level_supported(), least = 0, founders = NODES_MAX;
+    int64_t nodes = 0, copysets = 1, least = 0, founders = NODES_MAX;
     double baselines[ARRAY_COUNT(WORKLOADS)];
     bool is_valid = count % 2 == 1, passes = true;
 
     for (int i = 1; i < count && is_valid; i += 2) {
         int64_t *value = strcmp(words[i], "--capacity") == 0   ? &nodes
-                         : strcmp(words[i], "--level") == 0    ? &level
+                         : strcmp(words[i], "--copysets") == 0 ? &copysets
                          : strcmp(words[i], "--least") == 0    ? &least
                          : strcmp(words[i], "--founders") == 0 ? &founders
                                                                : NULL;
         is_valid = value != NULL && bytes_to_i64(bytes_of(words[i + 1]), value) && *value >= 0;
     }
-    if (!is_valid || founders < 1 || founders > NODES_MAX || nodes < 4 || nodes > NODES_MAX ||
-        level > feature_level_supported()) {
+    if (!is_valid || founders < 1 || founders > NODES_MAX || nodes < 4 || nodes > NODES_MAX) {
         fputs(USAGE, stderr);
         return 2;
     }
-    model_init(3, (uint8_t)level);
+    model_init(3, true /* has_copysets */);
     print_partners();
     for (size_t i = 0; i < ARRAY_COUNT(WORKLOADS); i++) {
         baselines[i] = measure(&WORKLOADS[i], 0);
     }
     model_release();
     scale_set_founders((unsigned)founders);
-    model_init((unsigned)nodes, (uint8_t)level);
+    model_init((unsigned)nodes, copysets != 0);
     print_partners();
     for (size_t i = 0; i < ARRAY_COUNT(WORKLOADS); i++) {
         double percent = 100 * measure(&WORKLOADS[i], baselines[i]) / baselines[i];

@@ -138,14 +138,6 @@ bool state_has_long_requests(const struct sim *sim)
     return false;
 }
 
-size_t state_transaction_reads(const struct sim *sim, unsigned i)
-{
-    const struct node *core = sim->nodes[i].core;
-    const struct keyspace *keyspace = core == NULL ? NULL : node_keyspace(core);
-
-    return keyspace == NULL ? 0 : keyspace->txn.reads_count;
-}
-
 bool state_has_attempts(const struct sim *sim, unsigned i)
 {
     const struct txn_protocol *txn = &node_keyspace(sim->nodes[i].core)->txn;

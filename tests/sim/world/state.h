@@ -28,8 +28,6 @@ const struct env *state_env(const struct sim *sim, unsigned i);
 bool state_has_transfers(const struct sim *sim);
 /* Return true if a running member has a transaction, or a write that waits for its upload. */
 bool state_has_long_requests(const struct sim *sim);
-/* Return how many reads the transactions of node `i` have in flight, or 0 if it does not run. */
-size_t state_transaction_reads(const struct sim *sim, unsigned i);
 /* Return whether running node `i` has an entry, a log segment or a decision of any attempt. */
 bool state_has_attempts(const struct sim *sim, unsigned i);
 /* Append the snapshot description of running node `i`, which must have no open batch. */

@@ -1,17 +1,18 @@
 /* tests/unit/node/test_feature_level.c - the adoption of a feature level by whole nodes.
  *
- * An old program supports level 0, and a new one level 1. The random runs replace programs, lose
+ * An old program supports level 3, and a new one level 4. The random runs replace programs, lose
  * power and disks, reset links and join nodes during the adoption, and check the properties of
  * model/feature_level_model.py after every event. */
 #include "base/mutant.h"
 #include "base/prng.h"
 #include "node/wiring.h"
 
+#include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
 
-enum { OLD, NEW };
+enum { OLD = FEATURE_LEVEL_BASE, NEW };
 enum { MEMBERS = 4, ROUTER = 3, JOINER = 4, HOSTS = 5, SEEDS = 60, MUTANT_SEEDS = 200 };
 
 enum mutant mutant_on = MUTANT_none;
@@ -56,7 +57,7 @@ static void check_node(struct world *world, unsigned index)
     world->is_adopted |=
         core->topology.latest.feature_level == NEW && core->env.state == NODE_SERVING;
     for (unsigned i = 0; i < MEMBERS && world->is_adopted; i++) {
-        if (world->required[i] == OLD && !world->is_wiped[i] &&
+        if (world->required[i] <= OLD && !world->is_wiped[i] &&
             core->members.items[i].status < MEMBER_REMOVED &&
             core->topology.latest.feature_level == NEW && core->env.state == NODE_SERVING) {
             world->violation = "the level is adopted before every member requires it";
@@ -65,7 +66,8 @@ static void check_node(struct world *world, unsigned index)
     if (world->is_adopted && hosts[index].feature_level == OLD && !world->is_wiped[index]) {
         world->violation = "an old program runs on a member's directory after the adoption";
     }
-    for (uint16_t i = 0; i < core->members.count && core->topology.latest.required_level; i++) {
+    for (uint16_t i = 0; i < core->members.count && core->topology.latest.required_level == NEW;
+         i++) {
         const struct connection *connection = core->links.peers[i].connection;
         unsigned peer = connection ? cluster_far_host(&world->cluster, connection->id) : HOST_NONE;
         if (peer != HOST_NONE && hosts[peer].core != NULL && hosts[peer].feature_level == OLD &&
@@ -144,7 +146,7 @@ static void expect_refused(struct world *world, unsigned index)
     restart(world, index, OLD);
     run_ms(world, 3000);
     ck_assert_ptr_null(world->cluster.hosts[index].core);
-    ck_assert_ptr_nonnull(strstr(world->cluster.hosts[index].fatal, "requires feature level 1"));
+    ck_assert_ptr_nonnull(strstr(world->cluster.hosts[index].fatal, "requires feature level 4"));
 }
 
 TEST(a_new_cluster_has_the_level_that_all_its_founders_support)
@@ -210,7 +212,7 @@ TEST(a_router_that_is_old_or_down_holds_the_level_back)
     struct cluster *cluster = &world.cluster;
 
     begin(&world, 1, OLD);
-    ck_assert(says(cluster_call(cluster, 0, 0, "RF.FINALIZE"), "waits for n4 (supports level 0):"));
+    ck_assert(says(cluster_call(cluster, 0, 0, "RF.FINALIZE"), "waits for n4 (supports level 3):"));
     restart(&world, ROUTER, NEW);
     run_ms(&world, 5000);
     ck_assert(says(cluster_call(cluster, 0, 0, "RF.STATUS"), "is supported by all members"));
@@ -289,6 +291,100 @@ TEST(a_peer_requires_the_level_before_it_gets_the_configuration)
     restart(&world, ROUTER, NEW);
     run_ms(&world, 100);
     ck_assert(all_have(&world, OLD));
+    end(&world);
+}
+
+/* -- Stores from before the base level. */
+
+static uint8_t stored_format(struct world *world, unsigned index)
+{
+    struct buf value;
+
+    buf_init(&value, SIZE_MAX);
+    ck_assert_int_eq(storage_get(world->cluster.hosts[index].directory.storage, STORAGE_META,
+                                 BYTES_LITERAL("format"), STORAGE_TIER_ALL, &value),
+                     OK);
+    uint8_t format = value.data[0];
+    buf_release(&value);
+    return format;
+}
+
+/* Leave three stopped nodes with the stores of release 2.0. */
+static void begin_with_old_stores(struct world *world)
+{
+    struct cluster *cluster = &world->cluster;
+    const uint8_t format = NODE_FORMAT_FIRST;
+
+    *world = (struct world){0};
+    cluster_init(cluster, HOSTS);
+    cluster_set_members(cluster, 3);
+    cluster->options->partitions = 4;
+    cluster->begins_as_2_0 = true;
+    for (unsigned i = 0; i < 3; i++) {
+        restart(world, i, NEW);
+    }
+    run_ms(world, 2000);
+    cluster->begins_as_2_0 = false;
+    ck_assert(says(cluster_call(cluster, 0, 0, "SET key kept"), "OK"));
+    for (unsigned i = 0; i < 3; i++) {
+        struct storage *storage = cluster->hosts[i].directory.storage;
+        cluster_kill(cluster, i, false /* power */);
+        memory_reopen(storage);
+        storage_put(storage, STORAGE_META, BYTES_LITERAL("format"), (struct bytes){&format, 1});
+        ck_assert_int_eq(storage_commit(storage), OK);
+        ck_assert_int_eq(storage_sync(storage), OK);
+        (void)memory_crash(storage, MEMORY_CRASH_PROCESS, 0 /* random */);
+    }
+}
+
+/* Start a node that announces the level of release 2.2, and so stops if it is refused. */
+static void start_as_2_2(struct world *world, unsigned index)
+{
+    restart(world, index, NEW);
+    world->cluster.hosts[index].core->levels.supported = FEATURE_LEVEL_BASE - 1;
+}
+
+TEST(an_old_store_is_raised_only_when_a_majority_supports_the_base_level)
+{
+    struct world world;
+    struct cluster *cluster = &world.cluster;
+
+    begin_with_old_stores(&world);
+    restart(&world, 0, NEW);
+    start_as_2_2(&world, 1);
+    start_as_2_2(&world, 2);
+    run_ms(&world, 10000);
+    ck_assert(!cluster_serves(cluster, 0));
+    ck_assert_uint_eq(stored_format(&world, 0), NODE_FORMAT_FIRST);
+    ck_assert(cluster->hosts[1].core != NULL && cluster->hosts[2].core != NULL);
+
+    restart(&world, 1, NEW);
+    run_ms(&world, 20000);
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert(says(cluster_call(cluster, i, 0, "GET key"), "kept"));
+        ck_assert_uint_eq(stored_format(&world, i), NODE_FORMAT_FIRST + FEATURE_LEVEL_BASE);
+    }
+    ck_assert_ptr_nonnull(strstr(cluster->hosts[2].fatal, "requires feature level 3"));
+    end(&world);
+}
+
+TEST(a_cluster_with_old_stores_has_the_base_level_until_it_is_finalized)
+{
+    struct world world;
+    struct cluster *cluster = &world.cluster;
+
+    begin_with_old_stores(&world);
+    for (unsigned i = 0; i < 3; i++) {
+        restart(&world, i, NEW);
+    }
+    run_ms(&world, 5000);
+    ck_assert(all_have(&world, 0));
+    ck_assert(says(cluster_call(cluster, 0, 0, "RF.STATUS"), "feature_level:3\n"));
+    ck_assert(says(cluster_call(cluster, 0, 0, "RF.STATUS JSON"), "\"feature_level\":3,"));
+    ck_assert(says(cluster_call(cluster, 0, 0, "INFO ringfort"), "feature_level:3\r"));
+    ck_assert(says(cluster_call(cluster, 0, 0, "RF.JOIN n4 h:1 r 1 LEVEL 2"), "does not support"));
+    ck_assert(says(cluster_call(cluster, 0, 0, "RF.JOIN n4 h:1 r 1 LEVEL 3 PLAN"), "copies"));
+    ck_assert(finalize(&world, 0) && all_have(&world, NEW));
     end(&world);
 }
 
@@ -436,4 +532,6 @@ UNIT_MAIN(a_new_cluster_has_the_level_that_all_its_founders_support,
           an_old_program_does_not_start_after_a_vote_for_the_level,
           the_removal_of_a_lost_member_lets_the_adoption_end,
           a_peer_requires_the_level_before_it_gets_the_configuration,
+          an_old_store_is_raised_only_when_a_majority_supports_the_base_level,
+          a_cluster_with_old_stores_has_the_base_level_until_it_is_finalized,
           no_old_program_takes_part_after_the_adoption, the_random_runs_kill_every_mutant)

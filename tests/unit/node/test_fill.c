@@ -4,7 +4,6 @@
  * limit is so low that the fill of a partition takes about five seconds. */
 #include "base/time_units.h"
 #include "keyspace/modules.h"
-#include "ring/membership/feature_level.h"
 
 #include "tests/lib/fakes/memory.h"
 #include "tests/lib/harnesses/cluster.h"
@@ -251,20 +250,6 @@ TEST(a_partition_below_the_threshold_is_merged)
     ck_assert_uint_eq(fills_with_threshold(0), 1);
     ck_assert_uint_eq(fills_with_threshold(1), 0);
     ck_assert_uint_eq(fills_with_threshold(-10 * (VALUE_SIZE + 1024)), 0); /* 0 turns fills off. */
-}
-
-TEST(a_cluster_below_feature_level_3_merges)
-{
-    prepare(JOIN_PARTITIONS);
-    for (unsigned host = N1; host <= N3; host++) {
-        cluster.hosts[host].feature_level = FEATURE_LEVEL_2_3 - 1;
-    }
-    start();
-    join();
-    settle();
-    check_fills(0, 0);
-    check_keys();
-    finish();
 }
 
 /* ---- Requests during a fill ---- */
@@ -621,7 +606,7 @@ TEST(a_merge_supplies_them_if_the_logs_are_truncated)
     finish();
 }
 
-UNIT_MAIN(a_partition_below_the_threshold_is_merged, a_cluster_below_feature_level_3_merges,
+UNIT_MAIN(a_partition_below_the_threshold_is_merged,
           requests_succeed_during_a_fill_while_an_old_replica_is_down,
           requests_succeed_during_a_fill_if_every_write_needs_the_new_replica,
           a_flush_during_a_fill_removes_the_loaded_keys, a_paused_fill_continues_where_it_was,

@@ -1,7 +1,6 @@
 /* tests/unit/node/test_message_counts.c - the messages that commands cost among many members. */
 #include "base/time_units.h"
 #include "node/peer/wire.h"
-#include "ring/membership/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
@@ -47,26 +46,19 @@ static unsigned count_in_output(const char *text)
     return count;
 }
 
-static void start_at_level(struct cluster *cluster, unsigned nodes_count, uint32_t partitions_count,
-                           uint8_t feature_level)
+static void start(struct cluster *cluster, unsigned nodes_count, uint32_t partitions_count)
 {
     cluster_init(cluster, nodes_count);
     cluster_set_members(cluster, nodes_count);
     cluster->options->partitions = partitions_count;
     cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
     for (unsigned i = 0; i < nodes_count; i++) {
-        cluster->hosts[i].feature_level = feature_level;
         cluster_start(cluster, i);
     }
     cluster_run(cluster, 2 * NS_PER_SECOND);
     cluster->hooks.effect = observe;
     buf_init(&output, SIZE_MAX);
     reset_counts();
-}
-
-static void start(struct cluster *cluster, unsigned nodes_count, uint32_t partitions_count)
-{
-    start_at_level(cluster, nodes_count, partitions_count, feature_level_supported());
 }
 
 static void stop(struct cluster *cluster)
@@ -311,20 +303,18 @@ TEST(a_message_goes_only_to_the_members_with_a_subscriber)
 }
 END_TEST
 
-TEST(a_lone_message_costs_nothing_from_the_feature_level_on)
+TEST(a_lone_message_costs_nothing)
 {
-    for (uint8_t level = 0; level <= FEATURE_LEVEL_2_1; level++) {
-        struct cluster cluster;
-        start_at_level(&cluster, 3, 4, level);
-        for (unsigned i = 0; i < REPEATS; i++) {
-            unsigned pings_count = frames[WIRE_PING];
-            send_line(&cluster, 0, "PUBLISH other text\r\n");
-            ck_assert_uint_eq(frames[WIRE_PING], pings_count);
-            cluster_run(&cluster, 330 * NS_PER_MS);
-        }
-        ck_assert_uint_eq(frames[WIRE_PUBLISH], level == 0 ? 2 * REPEATS : 0);
-        stop(&cluster);
+    struct cluster cluster;
+    start(&cluster, 3, 4);
+    for (unsigned i = 0; i < REPEATS; i++) {
+        unsigned pings_count = frames[WIRE_PING];
+        send_line(&cluster, 0, "PUBLISH other text\r\n");
+        ck_assert_uint_eq(frames[WIRE_PING], pings_count);
+        cluster_run(&cluster, 330 * NS_PER_MS);
     }
+    ck_assert_uint_eq(frames[WIRE_PUBLISH], 0);
+    stop(&cluster);
 }
 END_TEST
 
@@ -570,8 +560,7 @@ TEST(the_reports_on_users_get_no_responses)
 END_TEST
 
 UNIT_MAIN(a_node_that_stops_sends_what_it_has_kept, a_command_that_a_lost_link_resumes_may_publish,
-          a_message_goes_only_to_the_members_with_a_subscriber,
-          a_lone_message_costs_nothing_from_the_feature_level_on,
+          a_message_goes_only_to_the_members_with_a_subscriber, a_lone_message_costs_nothing,
           a_flood_without_subscribers_costs_a_few_pings,
           messages_for_others_do_not_keep_following_the_wanted_ones,
           a_late_subscription_gets_exactly_the_later_messages_in_order,

@@ -3,7 +3,6 @@
 #include "base/time_units.h"
 #include "keyspace/membership.h"
 #include "node/wiring.h"
-#include "ring/membership/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
@@ -50,7 +49,7 @@ static void run_ms(uint64_t ms)
 }
 
 /* Start a cluster with one partition, and let its links become quiet. */
-static void start(unsigned nodes_count, uint8_t feature_level)
+static void start(unsigned nodes_count)
 {
     sides[0] = sides[1] = 0;
     drops_datagrams = false;
@@ -64,7 +63,6 @@ static void start(unsigned nodes_count, uint8_t feature_level)
     cluster.now_ns = cluster.stats_ns = NS_PER_SECOND;
     cluster.hooks = (struct cluster_hooks){.route = route, .effect = observe};
     for (unsigned i = 0; i < nodes_count; i++) {
-        cluster.hosts[i].feature_level = feature_level;
         cluster_start(&cluster, i);
     }
     run_ms(5000);
@@ -75,24 +73,23 @@ static void start(unsigned nodes_count, uint8_t feature_level)
     frames_count = 0;
 }
 
-static unsigned idle_frames_per_node(unsigned nodes_count, uint8_t feature_level)
+static unsigned idle_frames_per_node(unsigned nodes_count)
 {
-    start(nodes_count, feature_level);
+    start(nodes_count);
     run_ms(3000);
     cluster_release(&cluster);
     return frames_count / nodes_count;
 }
 
-START_TEST(idle_messages_grow_with_the_cluster_only_before_level_1)
+START_TEST(idle_messages_do_not_grow_with_the_cluster)
 {
-    ck_assert_uint_le(idle_frames_per_node(NODES, 1), idle_frames_per_node(NODES / 4, 1));
-    ck_assert_uint_gt(idle_frames_per_node(NODES, 0), 4 * idle_frames_per_node(NODES / 4, 0));
+    ck_assert_uint_le(idle_frames_per_node(NODES), idle_frames_per_node(NODES / 4));
 }
 END_TEST
 
 START_TEST(links_are_watched_once_they_are_used)
 {
-    start(NODES, 1);
+    start(NODES);
     sides[0] = 1ULL << other;
     sides[1] = ~sides[0];
     cluster_send(&cluster, other, cluster_connect(&cluster, other, LISTENER_STANDALONE),
@@ -109,7 +106,7 @@ END_TEST
 START_TEST(a_write_survives_the_silent_cut_of_a_quiet_link)
 {
     for (unsigned i = 0; i < 3; i++) {
-        start(NODES, 1);
+        start(NODES);
         sides[0] = 1ULL << other;
         sides[1] = 1ULL << core(0)->topology.latest.partitions[0].new.members[i];
         ck_assert_int_eq(cluster_call(&cluster, other, 0, "SET k v").type, RESP_SIMPLE);
@@ -121,7 +118,7 @@ END_TEST
 
 START_TEST(both_sides_of_a_split_find_all_that_they_have_lost)
 {
-    start(NODES, 1);
+    start(NODES);
     sides[0] = 0x3ff;
     sides[1] = ~sides[0];
     run_ms(4000);
@@ -140,7 +137,7 @@ static const struct view_member *holder_as_seen_by(unsigned index)
 
 START_TEST(all_members_learn_of_a_cut_between_partners_and_of_its_end)
 {
-    start(NODES, 1);
+    start(NODES);
     uint16_t partner = core(0)->topology.latest.partitions[0].new.members[1];
     sides[0] = 1ULL << holder;
     sides[1] = 1ULL << partner;
@@ -170,7 +167,7 @@ static bool status_has(unsigned index, const char *part)
 /* Without a second replica, the transactions that `other` coordinates would have no quorum. */
 START_TEST(a_cut_between_members_without_a_common_partition_holds_back_a_restart)
 {
-    start(6, 1);
+    start(6);
     uint16_t partner = core(0)->topology.latest.partitions[0].new.members[1];
     ck_assert(status_has(partner, "safe_to_restart:yes"));
     sides[0] = 1ULL << holder;
@@ -203,7 +200,7 @@ START_TEST(a_restarted_replica_holds_back_the_next_restart_until_it_reaches_all)
 {
     for (unsigned variant = 0; variant < 6 * 6; variant++) {
         unsigned next = variant / 6, late = variant % 6;
-        start(6, FEATURE_LEVEL_2_2);
+        start(6);
         const struct configured_set replicas = core(0)->topology.latest.partitions[0].new;
         uint16_t restarted = replicas.members[1];
         if (configured_set_has(&replicas, (uint16_t)next) && next != restarted &&
@@ -224,7 +221,7 @@ END_TEST
 /* The replica that `other` has yet to reach still considers it dead. */
 START_TEST(a_member_without_a_common_partition_holds_back_a_restart_until_it_reaches_all)
 {
-    start(6, FEATURE_LEVEL_2_2);
+    start(6);
     uint16_t next = core(0)->topology.latest.partitions[0].new.members[1];
     cluster_kill(&cluster, other, false /* power */);
     run_ms(15000);
@@ -241,7 +238,7 @@ END_TEST
 
 START_TEST(a_corrupt_file_is_known_everywhere_and_holds_back_a_restart)
 {
-    start(6, 1);
+    start(6);
     const uint16_t *replicas = core(0)->topology.latest.partitions[0].new.members;
     cluster.hosts[replicas[1]].scan_ns = cluster.hosts[replicas[2]].scan_ns = 60 * NS_PER_SECOND;
     ck_assert_int_eq(cluster_call(&cluster, holder, 0, "SET k v").type, RESP_SIMPLE);
@@ -258,7 +255,7 @@ END_TEST
 
 START_TEST(a_dead_partner_is_reported_only_to_partners)
 {
-    start(NODES, 1);
+    start(NODES);
     const uint16_t *replicas = core(holder)->topology.latest.partitions[0].new.members;
     uint64_t news_ns = core(holder)->heartbeat.news_ns;
     uint16_t dead = MAX(replicas[1], replicas[2]); /* Not the Sentinel master, which is news. */
@@ -273,7 +270,7 @@ END_TEST
 
 START_TEST(a_report_cannot_name_an_unknown_member)
 {
-    start(6, 1);
+    start(6);
     const uint16_t named[] = {UINT16_MAX, holder, other, 6};
     member_health_on_report(&core(other)->health, holder,
                             &(struct control_health){.unreached = named, .unreached_count = 4});
@@ -285,7 +282,7 @@ END_TEST
 
 START_TEST(quiet_members_stay_alive_without_udp)
 {
-    start(NODES, 1);
+    start(NODES);
     drops_datagrams = true;
     for (unsigned i = 0; i < NODES; i++) {
         run_ms(200);
@@ -299,8 +296,9 @@ START_TEST(a_new_member_has_twenty_seconds_to_start)
 {
     struct verdict verdict;
 
-    start(4, 1);
-    (void)cluster_call(&cluster, 0, 0, "RF.JOIN new %s r0 1 LEVEL 1", cluster.hosts[4].address);
+    start(4);
+    (void)cluster_call(&cluster, 0, 0, "RF.JOIN new %s r0 1 LEVEL %u", cluster.hosts[4].address,
+                       cluster.hosts[4].feature_level);
     run_ms(19500);
     ck_assert_uint_eq(core(0)->members.count, 5);
     ck_assert(!link_is_up(&core(0)->links, 4));
@@ -319,7 +317,7 @@ START_TEST(a_commit_is_known_beyond_the_partners_within_a_second)
 {
     unsigned witnesses[2] = {0};
 
-    start(NODES, 1);
+    start(NODES);
     uint64_t before = durability_reported_commit(&core(holder)->durability);
     ck_assert_int_eq(cluster_call(&cluster, holder, 0, "SET k v").type, RESP_SIMPLE);
     run_ms(1100);
@@ -335,7 +333,7 @@ END_TEST
 
 START_TEST(a_jump_of_all_clocks_leaves_none_skewed)
 {
-    start(NODES, 1);
+    start(NODES);
     for (unsigned i = 0; i < NODES; i++) {
         cluster.hosts[i].skew_ms = 60000;
     }
@@ -351,7 +349,7 @@ START_TEST(a_lost_message_is_passed_over_in_time_and_then_forgotten)
 {
     const uint64_t lost = publication_id(1, 1);
 
-    start(NODES, 1);
+    start(NODES);
     link_send_control(
         &core(holder)->links, core(holder)->links.peers[other].connection,
         (struct control){.type = WIRE_PUBLISH, .publish.order = {publication_id(1, 2), &lost, 1}});
@@ -365,7 +363,7 @@ END_TEST
 
 START_TEST(statistics_reach_all_members_at_a_fixed_rate)
 {
-    start(NODES, 1);
+    start(NODES);
     for (unsigned i = 0; i < 40; i++) {
         ck_assert_int_eq(cluster_call(&cluster, holder, 0, "SET k%u v", i).type, RESP_SIMPLE);
         run_ms(100);
@@ -380,7 +378,7 @@ END_TEST
 
 START_TEST(idle_tracking_and_unwanted_messages_leave_links_quiet)
 {
-    start(NODES, 1);
+    start(NODES);
     run_ms(10000);
     unsigned idle_pings = frames[WIRE_PING];
     cluster_send(&cluster, other, cluster_connect(&cluster, other, LISTENER_STANDALONE),
@@ -400,7 +398,7 @@ END_TEST
 
 START_TEST(the_status_of_many_members_lists_racks_and_failures)
 {
-    start(33, 1);
+    start(33);
     for (unsigned i = 1; i < 33; i += 3) {
         cluster_kill(&cluster, i, false /* power */);
     }
@@ -416,8 +414,8 @@ START_TEST(the_status_of_many_members_lists_racks_and_failures)
 }
 END_TEST
 
-UNIT_MAIN(idle_messages_grow_with_the_cluster_only_before_level_1,
-          links_are_watched_once_they_are_used, a_write_survives_the_silent_cut_of_a_quiet_link,
+UNIT_MAIN(idle_messages_do_not_grow_with_the_cluster, links_are_watched_once_they_are_used,
+          a_write_survives_the_silent_cut_of_a_quiet_link,
           both_sides_of_a_split_find_all_that_they_have_lost, quiet_members_stay_alive_without_udp,
           a_new_member_has_twenty_seconds_to_start,
           all_members_learn_of_a_cut_between_partners_and_of_its_end,

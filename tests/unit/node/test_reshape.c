@@ -11,24 +11,25 @@ enum { NODES = 6, PARTITIONS = 32, KEYS = 64 };
 
 static struct cluster cluster;
 
-static void restart_all(uint8_t level)
+static void restart_all(void)
 {
     for (unsigned i = 0; i < NODES; i++) {
         cluster_kill(&cluster, i, false /* power */);
-        cluster.hosts[i].feature_level = level;
         cluster_start(&cluster, i);
         cluster.hosts[i].core->planner.slice_work = 64; /* Each plan takes many steps. */
     }
     cluster_run(&cluster, 3 * NS_PER_SECOND);
 }
 
-static void begin(uint8_t level)
+static void begin(bool as_2_0)
 {
     cluster_init(&cluster, NODES);
     cluster_set_members(&cluster, NODES);
     cluster.options->partitions = PARTITIONS;
     cluster.now_ns = cluster.stats_ns = NS_PER_SECOND;
-    restart_all(level);
+    cluster.begins_as_2_0 = as_2_0;
+    restart_all();
+    cluster.begins_as_2_0 = false;
     for (unsigned key = 0; key < KEYS; key++) {
         struct resp_value reply = cluster_call(&cluster, key % NODES, 0, "SET k%u kept", key);
         ck_assert(resp_is_simple(&reply, "OK"));
@@ -106,8 +107,8 @@ static void lose_store(bool keeps_marker)
 TEST(a_new_cluster_keeps_its_copysets_through_restarts_and_lost_stores)
 {
     for (unsigned variant = 0; variant < 4; variant++) {
-        begin(FEATURE_LEVEL_2_1);
-        restart_all(FEATURE_LEVEL_2_1);
+        begin(false /* as_2_0 */);
+        restart_all();
         ck_assert_int_eq(check_and_count_sets(), 2);
         ck_assert_uint_eq(latest()->number, 1);
         if (variant >= 2) {
@@ -116,7 +117,7 @@ TEST(a_new_cluster_keeps_its_copysets_through_restarts_and_lost_stores)
         }
         lose_store(variant % 2 == 0);
         ck_assert_int_eq(check_and_count_sets(), 2);
-        restart_all(FEATURE_LEVEL_2_1);
+        restart_all();
         ck_assert_int_eq(check_and_count_sets(), 2);
         cluster_release(&cluster);
     }
@@ -124,9 +125,11 @@ TEST(a_new_cluster_keeps_its_copysets_through_restarts_and_lost_stores)
 
 TEST(an_upgraded_cluster_changes_its_shape_only_on_request)
 {
-    begin(0);
+    begin(true /* as_2_0 */);
     int scattered = check_and_count_sets();
-    restart_all(FEATURE_LEVEL_2_1);
+    restart_all();
+    lose_store(false /* keeps_marker */);
+    ck_assert_int_eq(check_and_count_sets(), scattered);
     ck_assert(says(cluster_call(&cluster, 0, 0, "RF.REBALANCE RESHAPE"), "finalize-upgrade"));
     complete("RF.FINALIZE");
     complete("RF.REBALANCE");
@@ -173,7 +176,7 @@ static void request_plans(const char *member)
 
 TEST(concurrent_plans_run_one_at_a_time_until_the_node_stops)
 {
-    begin(FEATURE_LEVEL_2_1);
+    begin(false /* as_2_0 */);
     const struct planner *planner = &cluster.hosts[0].core->planner;
     uint64_t deferrals = planner->deferrals;
     cluster.hooks.effect = count_replies;

@@ -19,7 +19,7 @@ static struct route route(struct cluster *unused, unsigned from, unsigned to)
 }
 
 /* Admit members that never start. */
-static void grow(uint8_t feature_level)
+static void grow(void)
 {
     cluster_init(&cluster, ALL);
     cluster_set_members(&cluster, FOUNDERS);
@@ -27,14 +27,14 @@ static void grow(uint8_t feature_level)
     cluster.hooks.route = route;
     is_cut = false;
     for (unsigned i = 0; i < FOUNDERS; i++) {
-        cluster.hosts[i].feature_level = feature_level;
         cluster_start(&cluster, i);
     }
     cluster_run(&cluster, 3 * NS_PER_SECOND);
     is_cut = true;
     for (unsigned first = FOUNDERS; first < ALL; first += HOST_MEMBERS_MAX) {
-        (void)cluster_call(&cluster, 0, 0, "RF.JOIN h%u %s \"\" 1 INSTANCES %d LEVEL 1", first,
-                           cluster.hosts[first].address, HOST_MEMBERS_MAX);
+        (void)cluster_call(&cluster, 0, 0, "RF.JOIN h%u %s \"\" 1 INSTANCES %d LEVEL %u", first,
+                           cluster.hosts[first].address, HOST_MEMBERS_MAX,
+                           feature_level_supported());
         cluster_run(&cluster, 2 * NS_PER_SECOND);
     }
 }
@@ -54,7 +54,7 @@ static const struct member_counts *counts(void)
 
 TEST(members_count_for_a_lease_once_all_know_of_them)
 {
-    grow(1 /* feature_level */);
+    grow();
     ck_assert_uint_eq(counts()->own, ALL);
     ck_assert_uint_eq(counts()->common, FOUNDERS);
     heal();
@@ -63,16 +63,6 @@ TEST(members_count_for_a_lease_once_all_know_of_them)
     uint64_t start_ns = cluster.now_ns;
     ck_assert_int_eq(cluster_call(&cluster, 0, 0, "FUNCTION FLUSH").type, RESP_SIMPLE);
     ck_assert_uint_gt(cluster.now_ns - start_ns, 2 * ALL * NS_PER_MS);
-    cluster_release(&cluster);
-}
-END_TEST
-
-TEST(leases_stay_short_before_the_feature_level)
-{
-    grow(0 /* feature_level */);
-    heal();
-    ck_assert_uint_eq(counts()->own, ALL);
-    ck_assert_uint_eq(counts()->common, 0);
     cluster_release(&cluster);
 }
 END_TEST
@@ -88,5 +78,4 @@ TEST(only_a_read_that_began_after_the_growth_gets_the_longer_lease)
 END_TEST
 
 UNIT_MAIN(members_count_for_a_lease_once_all_know_of_them,
-          leases_stay_short_before_the_feature_level,
           only_a_read_that_began_after_the_growth_gets_the_longer_lease)

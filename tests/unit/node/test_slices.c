@@ -1,7 +1,6 @@
 /* tests/unit/node/test_slices.c - large work is spread over many iterations of the event loop. */
 #include "base/time_units.h"
 #include "keyspace/modules.h"
-#include "ring/membership/feature_level.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
@@ -31,7 +30,7 @@ static bool count_records(struct cluster *unused, unsigned index, struct effect 
     return true;
 }
 
-static void start_at_level(uint32_t partitions_count, uint8_t feature_level)
+static void start(uint32_t partitions_count)
 {
     cluster_init(&cluster, NODES);
     cluster_set_members(&cluster, NODES);
@@ -41,16 +40,10 @@ static void start_at_level(uint32_t partitions_count, uint8_t feature_level)
     for (unsigned i = 0; i < NODES; i++) {
         struct host *host = &cluster.hosts[i];
         host->turn_ns = host->sync_ns = host->read_ns = host->scan_ns = TICK_NS;
-        host->feature_level = feature_level;
         cluster_start(&cluster, i);
     }
     cluster_run(&cluster, 3000 * NS_PER_MS);
     records_max = 0;
-}
-
-static void start(uint32_t partitions_count)
-{
-    start_at_level(partitions_count, feature_level_supported());
 }
 
 static const struct quorum_stats *stats_of(unsigned index)
@@ -124,19 +117,6 @@ TEST(a_large_transaction_slows_down_while_the_store_is_behind_but_does_not_wait_
     ck_assert_uint_eq(transaction_ns(LIMIT_BYTES), usual_ns);
     ck_assert_uint_gt(slow_ns, usual_ns + 50 * NS_PER_MS);
     ck_assert_uint_lt(slow_ns, usual_ns + 250 * NS_PER_MS);
-}
-
-/* Without a reservation, a node of 2.2 would fail the requests that wait for the commit's locks. */
-TEST(a_large_commit_reserves_its_keys_only_while_a_node_may_run_2_2)
-{
-    for (uint8_t level = FEATURE_LEVEL_2_2; level <= FEATURE_LEVEL_2_3; level++) {
-        start_at_level(16, level);
-        (void)cluster_call(&cluster, 0, 0, "MSET 1 v 2 v");
-        ck_assert_uint_eq(stats_of(0)->txn_reservations, 0);
-        set_all_keys();
-        ck_assert_uint_eq(stats_of(0)->txn_reservations, level == FEATURE_LEVEL_2_2);
-        cluster_release(&cluster);
-    }
 }
 
 TEST(the_tombstones_of_one_partition_are_collected_in_slices)
@@ -482,7 +462,6 @@ UNIT_MAIN(the_messages_of_two_writers_are_delivered_in_slices_and_in_the_order_o
           a_reader_that_waits_for_a_large_transaction_lets_other_writers_pass,
           no_transaction_holds_a_read_only_key_beyond_the_limit,
           the_wait_for_a_commit_gives_no_time_to_the_holder_of_a_read_only_key,
-          a_large_commit_reserves_its_keys_only_while_a_node_may_run_2_2,
           the_scripts_of_readers_give_each_other_no_time,
           a_script_gains_time_unless_its_transaction_has_a_read_only_key,
           declared_keys_give_a_reader_no_time, a_large_transaction_is_checked_and_applied_in_slices,

@@ -7,7 +7,6 @@
 #include "base/time_units.h"
 #include "keyspace/stats.h"
 #include "node/wiring.h"
-#include "ring/membership/feature_level.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
@@ -265,7 +264,6 @@ enum variant {
     SMALL_QUEUES,
     LARGE_WINDOWS,
     READ_ONE_WRITE_ALL,
-    RELEASE_2_1
 };
 
 static struct world *world_new(enum variant variant)
@@ -297,9 +295,6 @@ static struct world *world_new(enum variant variant)
     cluster->hooks = (struct cluster_hooks){.route = route, .effect = observe};
     for (unsigned i = 0; i < NODES_COUNT; i++) {
         cluster->hosts[i].sync_ns = NS_PER_MS;
-        if (variant == RELEASE_2_1) {
-            cluster->hosts[i].feature_level = FEATURE_LEVEL_2_1;
-        }
         cluster_start(cluster, i);
     }
     cluster_run(cluster, 4 * NS_PER_SECOND);
@@ -1098,15 +1093,6 @@ TEST(a_write_is_invisible_until_its_value_has_arrived)
     world_free(world);
 }
 
-TEST(a_cluster_of_release_2_1_uses_pages)
-{
-    struct world *world = world_new(RELEASE_2_1);
-
-    world->bytes_per_s = 3 * THIN_BYTES_PER_S;
-    run_on_each(world, "SET k ~4000000");
-    world_free(world);
-}
-
 /* Run a command without small requests beside it, which would make the parts of a commit small.
  * Return its reply, if that is an integer. */
 static int64_t run_alone(struct world *world, unsigned host, const char *pattern)
@@ -1123,7 +1109,7 @@ static int64_t run_alone(struct world *world, unsigned host, const char *pattern
 /* Each large part occupies its links for 0.7 s, and delays the questions and probes behind it. */
 TEST(a_part_that_fills_a_link_does_not_abort_its_commit)
 {
-    struct world *world = world_new(RELEASE_2_1);
+    struct world *world = world_new(LARGE_WINDOWS);
 
     for (unsigned host = 0; host < NODES_COUNT; host++) {
         run_alone(world, host, "MSET a 1 b 1 c ~900000 d ~900000");
@@ -1196,4 +1182,4 @@ UNIT_MAIN(a_subscriber_is_counted_although_a_part_has_filled_its_links,
           a_write_may_need_a_new_replica_in_any_phase,
           a_forwarded_write_may_need_a_new_replica_in_any_phase,
           a_returning_replica_gets_the_upload_of_a_transaction, the_window_follows_the_link,
-          a_write_is_invisible_until_its_value_has_arrived, a_cluster_of_release_2_1_uses_pages)
+          a_write_is_invisible_until_its_value_has_arrived)

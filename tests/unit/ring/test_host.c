@@ -191,7 +191,10 @@ TEST(replicas_share_a_host_only_if_there_are_too_few)
 
 static struct change_request request_for(enum change_kind kind, const char *name, uint8_t instances)
 {
-    struct change_request request = {.kind = kind, .instances = instances, .member.ring.weight = 1};
+    struct change_request request = {.kind = kind,
+                                     .instances = instances,
+                                     .feature_level = feature_level_supported(),
+                                     .member.ring.weight = 1};
 
     snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", name);
     snprintf(request.member.address, sizeof(request.member.address), "h:%d",

@@ -46,7 +46,7 @@ static void await_connections(void)
     cluster_run(&cluster, 50 * NS_PER_MS); /* For a sync. */
 }
 
-static void create_at_level(bool has_gossip, uint8_t feature_level)
+static void create(bool has_gossip)
 {
     cluster_init(&cluster, HOSTS);
     cluster_set_members(&cluster, FOUNDERS);
@@ -58,15 +58,9 @@ static void create_at_level(bool has_gossip, uint8_t feature_level)
     cluster.now_ns = cluster.stats_ns = NS_PER_SECOND;
     for (nodes_count = 0; nodes_count < FOUNDERS; nodes_count++) {
         host_of[nodes_count] = nodes_count;
-        cluster.hosts[nodes_count].feature_level = feature_level;
         cluster_start(&cluster, nodes_count);
     }
     await_connections();
-}
-
-static void create(bool has_gossip)
-{
-    create_at_level(has_gossip, feature_level_supported());
 }
 
 static void stop(unsigned node)
@@ -201,21 +195,7 @@ TEST(initial_members_may_name_a_node_that_is_no_member)
     restart_all_and_release();
 }
 
-TEST(during_an_upgrade_the_configuration_follows_a_move)
-{
-    create_at_level(true /* has_gossip */, FEATURE_LEVEL_2_1);
-    for (unsigned i = 0; i < FOUNDERS; i++) {
-        move(i, FOUNDERS + i);
-        cluster_run(&cluster, NS_PER_SECOND);
-        const struct configuration *latest = &cluster.hosts[host_of[2]].core->topology.latest;
-        ck_assert_uint_eq(latest->number, 2 + i);
-        ck_assert_str_eq(latest->members[i].address, cluster.hosts[host_of[i]].address);
-    }
-    restart_all_and_release();
-}
-
-UNIT_MAIN(during_an_upgrade_the_configuration_follows_a_move,
-          all_nodes_move_one_at_a_time_with_or_without_gossip,
+UNIT_MAIN(all_nodes_move_one_at_a_time_with_or_without_gossip,
           founders_a_joined_node_and_a_router_take_over_each_others_addresses,
           a_node_that_was_down_or_has_lost_its_data_finds_the_moved_ones,
           two_nodes_that_missed_each_others_move_meet_through_a_third,

@@ -173,9 +173,9 @@ TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
     options.disk_reserve_bytes = UINT64_MAX / 2;
     ck_assert(datadir_open(&datadir, &log_out, &options));
     static uint64_t shrinkage[STORAGE_RANGES_COUNT];
-    datadir_tick(&datadir, 0, shrinkage, 0 /* feature_level */);
+    datadir_tick(&datadir, 0, shrinkage);
     ck_assert(datadir.is_low_on_space);
-    datadir_tick(&datadir, UINT64_MAX, shrinkage, 0 /* feature_level */);
+    datadir_tick(&datadir, UINT64_MAX, shrinkage);
     ck_assert(!datadir.is_low_on_space);
     datadir_quiesce(&datadir);
     storage_close(datadir.storage);
@@ -188,20 +188,22 @@ TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
     end();
 }
 
-TEST(blob_files_are_written_only_from_feature_level_1)
+TEST(blob_files_are_written_once_the_disk_is_known_to_have_space)
 {
     static uint64_t shrinkage[STORAGE_RANGES_COUNT];
     static const uint8_t value[ROCKS_BLOB_SIZE_MIN];
 
     begin("MANIFEST-000001\n");
     ck_assert(datadir_open(&datadir, &log_out, &options));
-    for (uint8_t level = 0; level <= FEATURE_LEVEL_2_1; level++) {
+    for (unsigned has_space = 0; has_space <= 1; has_space++) {
         storage_put(datadir.storage, STORAGE_DATA, BYTES_LITERAL("key"),
                     (struct bytes){value, sizeof(value)});
         ck_assert_int_eq(storage_commit(datadir.storage), OK);
-        datadir_tick(&datadir, UINT64_MAX, shrinkage, level);
+        if (has_space) {
+            datadir_tick(&datadir, UINT64_MAX, shrinkage);
+        }
         ck_assert_int_eq(rocks_flush(datadir.storage), OK);
-        ck_assert_uint_eq(rocks_blobs_totals(rocks_db_of(datadir.storage)).files_count, level);
+        ck_assert_uint_eq(rocks_blobs_totals(rocks_db_of(datadir.storage)).files_count, has_space);
     }
     datadir_quiesce(&datadir);
     storage_close(datadir.storage);
@@ -213,7 +215,7 @@ static void tick(void)
 {
     static uint64_t shrinkage[STORAGE_RANGES_COUNT];
 
-    datadir_tick(&datadir, UINT64_MAX, shrinkage, 0 /* feature_level */);
+    datadir_tick(&datadir, UINT64_MAX, shrinkage);
     uv_sleep(1);
 }
 
@@ -346,6 +348,7 @@ UNIT_MAIN(an_old_store_is_deleted_only_for_its_space_and_while_its_proof_holds,
           a_store_that_was_never_open_is_replaced,
           a_store_that_may_have_been_written_is_not_replaced,
           an_opened_store_no_longer_uses_the_first_manifest,
-          a_store_of_another_format_does_not_open, blob_files_are_written_only_from_feature_level_1,
+          a_store_of_another_format_does_not_open,
+          blob_files_are_written_once_the_disk_is_known_to_have_space,
           the_number_of_compactions_follows_the_cores_the_memory_and_the_free_space,
           pausing_and_resuming_compaction_for_disk_space_is_logged)

@@ -773,15 +773,48 @@ TEST(every_recorded_encoding_is_unchanged)
     ck_assert_int_eq(fclose(file), 0);
 }
 
+/* Return whether a line sets an option that the upgrade to 3.0 tells the operator to remove. */
+static bool sets_removed_option(const char *line)
+{
+    static const char *const REMOVED[] = {
+        "background-min-rate ",       "digest-reads ",          "gossip-health-max ",
+        "gossip-indirect-probes ",    "gossip-push-pull-ms ",   "gossip-retransmit-mult ",
+        "gossip-suspicion-max-mult ", "gossip-suspicion-mult ", "gossip-timeout-min-ms "};
+
+    for (size_t i = 0; i < ARRAY_COUNT(REMOVED); i++) {
+        if (strncmp(line, REMOVED[i], strlen(REMOVED[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Copy a recorded file without those lines. `path` is a template for mkstemp. */
+static void copy_current_options(const char *recorded, char *path)
+{
+    FILE *in = fopen(recorded, "r"), *out = fdopen(mkstemp(path), "w");
+    char line[1024];
+
+    ck_assert(in != NULL && out != NULL);
+    while (fgets(line, sizeof(line), in) != NULL) {
+        ck_assert(sets_removed_option(line) || fputs(line, out) >= 0);
+    }
+    ck_assert(fclose(in) == 0 && fclose(out) == 0);
+}
+
 TEST(every_line_of_a_recorded_configuration_file_is_accepted)
 {
     glob_t found = recordings("ringfort.conf");
 
     for (size_t i = 0; i < found.gl_pathc; i++) {
         struct buf error = arena_buf(&arena, 4096);
+        char path[] = "/tmp/ringfort-conf-XXXXXX";
+        copy_current_options(found.gl_pathv[i], path);
         options_init(&options);
-        ck_assert_msg(config_file_read(&options, found.gl_pathv[i], &error) == OK, "%.*s; " ADVICE,
-                      (int)error.size, error.data);
+        enum err err = config_file_read(&options, path, &error);
+        ck_assert_int_eq(remove(path), 0);
+        ck_assert_msg(err == OK, "%s: %.*s; " ADVICE, found.gl_pathv[i], (int)error.size,
+                      error.data);
     }
     globfree(&found);
 }

@@ -2,7 +2,6 @@
 #include "quorum/replica/digest_write.h"
 
 #include "quorum/replica/replica.h"
-#include "ring/membership/feature_level.h"
 
 #include "tests/unit/quorum/vnode/fixture.h"
 
@@ -12,19 +11,11 @@ static struct version old, new;
 static struct object stored;
 static struct message_previous previous;
 static struct message overwrite;
-static uint8_t level;
-
-static uint8_t adopted_level(void *context)
-{
-    (void)context;
-    return level;
-}
 
 /* Store `old` past the cache, and prepare the write that replaces it. `residual` may be NULL. */
 static void begin(struct dot *residual)
 {
     fixture_init(&fixture, (struct dispatcher){0});
-    fixture.env.options.io.feature_level = adopted_level;
     old = peer_write(2, "a longer value");
     old.expiry_ms = fixture.env.now.wall_ms + 60000;
     new = peer_write(3, "new");
@@ -75,14 +66,11 @@ TEST(a_described_record_leaves_the_checksums_and_counts_without_a_read)
     fixture_release(&fixture);
 }
 
-TEST(only_a_plain_string_is_described_and_only_from_feature_level_1)
+TEST(only_a_plain_string_is_described)
 {
     begin(NULL);
-    level = 0;
-    ck_assert(!digest_write_is_possible(store, &stored));
-    level = FEATURE_LEVEL_2_1;
-    ck_assert(digest_write_is_possible(store, &stored));
-    ck_assert(!digest_write_is_possible(store, &(struct object){0}));
+    ck_assert(digest_write_is_possible(&stored));
+    ck_assert(!digest_write_is_possible(&(struct object){0}));
     old.flags = VERSION_CAUSAL;
     ck_assert_ptr_null(digest_write_report(store, fixture.key, &stored));
     old.flags = 0;
@@ -145,7 +133,7 @@ TEST(a_write_that_could_need_the_old_payload_reads_it)
 }
 
 UNIT_MAIN(a_described_record_leaves_the_checksums_and_counts_without_a_read,
-          only_a_plain_string_is_described_and_only_from_feature_level_1,
+          only_a_plain_string_is_described,
           a_second_replica_must_report_the_same_digest_and_the_same_record,
           a_record_that_may_differ_from_its_description_is_read,
           a_write_does_not_overtake_a_disk_read_of_its_key,

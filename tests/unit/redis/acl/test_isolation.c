@@ -41,10 +41,6 @@ TEST(no_client_can_publish_on_a_channel_of_the_server)
                 arena_printf(&fake->kept, "%s%s%s", FORMS[j][0], CHANNELS[i], FORMS[j][1]);
             ck_assert_ptr_nonnull(strstr(fake_ask(fake, APP, request), "only the server"));
         }
-        clients_on_published(fake->clients, fake->now,
-                             &(struct publication){.kind = CHANNEL_NAME,
-                                                   .channel = bytes_of(CHANNELS[i]),
-                                                   .message = BYTES_LITERAL("m")});
     }
     ck_assert_str_eq(fake_read(fake, ADMIN), "");
     ck_assert_uint_eq(fake->published, 0);

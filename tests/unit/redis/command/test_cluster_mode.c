@@ -206,7 +206,7 @@ END_TEST
 TEST(info_has_the_fields_that_tools_read)
 {
     static const char *const FIELDS[] = {
-        "redis_version:7.4.0",
+        "redis_version:8.4.0",
         "ringfort_version:",
         "redis_mode:standalone",
         "uptime_in_seconds:",

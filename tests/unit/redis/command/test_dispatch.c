@@ -417,12 +417,14 @@ TEST(replies_of_mget_are_bounded_together)
 }
 END_TEST
 
-/* A large value must not raise the estimate of the session's typical value size. */
+/* A value that is stored as pages must not raise the estimate of the session's typical value size.
+ */
 TEST(a_pipeline_is_as_deep_after_a_large_value_as_before)
 {
     enum { VALUE_SIZE = 2 << 20 };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     struct buf in;
+    fake->options.separate_value_max_bytes = VALUE_SIZE / 2;
     buf_init(&in, 2 * VALUE_SIZE);
     buf_printf(&in, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%0*d\r\n", VALUE_SIZE, VALUE_SIZE, 7);
     fake_send_bytes(fake, 1, buf_bytes(&in));

@@ -303,7 +303,7 @@ TEST(exec_checks_permissions_again)
     fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nINCR b");
     expect_of(fake, 2, "ACL SETUSER default -incr", "+OK\r\n");
     expect_prefix(fake, "EXEC", "-EXECABORT Transaction discarded because of: NOPERM");
-    ck_assert_uint_eq(fake->started, 1); /* Only ACL SETUSER. */
+    ck_assert_uint_eq(fake->started, 0);
     fake_free(fake);
 }
 END_TEST

@@ -912,7 +912,7 @@ TEST(scripts_have_the_additions_of_redis_7_2_and_valkey)
 {
     static const char *const ROWS[][2] = {
         {"return {server == redis, server.REDIS_VERSION, server.REDIS_VERSION_NUM}",
-         "*3 :1 $5 7.4.0 :459776"},
+         "*3 :1 $5 8.4.0 :525312"},
         {"return server.call('echo', 0.1)", "$3 0.1"},
         {"return {server.call('blpop', 'l', 0), server.call('xread', 'block', 0, 'streams', 's', "
          "'$')}",

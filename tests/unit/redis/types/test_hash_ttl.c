@@ -4,7 +4,6 @@
  * Redis. The later tests cover the time between the expiry of a field and its removal, which a
  * comparison with a server cannot. */
 #include "quorum/record/page.h"
-#include "ring/membership/feature_level.h"
 #include "tests/lib/fakes/types_world.h"
 
 #include <stdarg.h>
@@ -52,7 +51,7 @@ TEST(commands_give_their_replies_and_events)
 }
 END_TEST
 
-TEST(options_can_follow_the_fields_from_level_2_on)
+TEST(options_can_follow_the_fields)
 {
     static const char *const CASES[][2] = {
         {"HEXPIRE h 10 FIELDS 2 a x NX;HPEXPIRE h 5 XX FIELDS 1 a GT;HTTL h FIELDS 1 a",
@@ -66,11 +65,6 @@ TEST(options_can_follow_the_fields_from_level_2_on)
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         struct world *world = world_new();
         world_run(world, "HSET h a 1 b 2");
-        world->feature_level = FEATURE_LEVEL_2_1;
-        ck_assert_ptr_nonnull(
-            strstr(run(world, "%.*s", (int)strcspn(CASES[i][0], ";"), CASES[i][0]),
-                   "'options after FIELDS' needs feature level 2"));
-        world->feature_level = FEATURE_LEVEL_2_2;
         ck_assert_str_eq(world_run(world, CASES[i][0]), CASES[i][1]);
         world_free(world);
     }
@@ -101,7 +95,6 @@ TEST(malformed_requests_get_the_errors_of_redis)
     };
     struct world *world = world_new();
 
-    world->feature_level = FEATURE_LEVEL_2_2;
     world_run(world, "HSET h a 1 b 2");
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         char expected[128];
@@ -270,7 +263,7 @@ TEST(a_hash_whose_fields_have_all_expired_is_deleted_in_one_step)
 }
 END_TEST
 
-UNIT_MAIN(commands_give_their_replies_and_events, options_can_follow_the_fields_from_level_2_on,
+UNIT_MAIN(commands_give_their_replies_and_events, options_can_follow_the_fields,
           malformed_requests_get_the_errors_of_redis,
           an_expired_field_is_absent_before_it_is_removed, a_hash_follows_a_model_of_its_ttls,
           a_mass_expiry_takes_bounded_steps_and_visits_each_page_about_once,

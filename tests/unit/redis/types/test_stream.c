@@ -2,7 +2,6 @@
  * cannot show: clocks, writes, costs and corrupt records. */
 #include "redis/types/blocking.h"
 #include "redis/types/stream/id.h"
-#include "ring/membership/feature_level.h"
 #include "tests/lib/fakes/types_world.h"
 
 #include <stdio.h>
@@ -196,18 +195,17 @@ TEST(approximate_trimming_keeps_at_most_one_node_of_bytes_too_many)
 }
 END_TEST
 
-static struct world *world_at_level_2(void)
+static struct world *world_without_events(void)
 {
     struct world *world = world_new();
 
-    world->feature_level = FEATURE_LEVEL_2_2;
     world->notify_events = 0;
     return world;
 }
 
 TEST(claim_delivers_the_longest_idle_entries_and_then_new_ones)
 {
-    struct world *world = world_at_level_2();
+    struct world *world = world_without_events();
 
     world_run(world, "XADD s 1 f a;XADD s 2 f b;XADD s 3 f c;XADD s 4 f d;XGROUP CREATE s g 0;"
                      "XREADGROUP GROUP g a COUNT 3 STREAMS s >;XCLAIM s g a 0 2 IDLE 50");
@@ -227,14 +225,11 @@ TEST(claim_delivers_the_longest_idle_entries_and_then_new_ones)
 }
 END_TEST
 
-TEST(claim_needs_feature_level_2_and_a_valid_time)
+TEST(claim_needs_a_valid_time)
 {
     struct world *world = world_new();
 
-    world->feature_level = FEATURE_LEVEL_2_1;
     world_run(world, "XADD s 1 f a;XGROUP CREATE s g 0");
-    ck_assert_ptr_nonnull(strstr(world_run(world, "XREADGROUP GROUP g a CLAIM 0 STREAMS s >"),
-                                 "the option 'CLAIM' needs feature level 2"));
     EXPECT(world, "XREADGROUP GROUP g a CLAIM x STREAMS s >",
            "-ERR min-idle-time is not an integer or out of range ");
     EXPECT(world, "XREADGROUP GROUP g a CLAIM -1 STREAMS s >",
@@ -256,7 +251,7 @@ static int first_delivered(struct world *world, const char *line)
 TEST(claim_uses_few_records_once_its_index_is_built_in_steps)
 {
     static const char CLAIM[] = "XREADGROUP GROUP g b CLAIM 500 COUNT 1 STREAMS s >";
-    struct world *world = world_at_level_2();
+    struct world *world = world_without_events();
 
     fill(world, 12000);
     world_run(world, "XGROUP CREATE s g 0;XREADGROUP GROUP g a STREAMS s >;"
@@ -283,7 +278,7 @@ END_TEST
 TEST(claim_follows_a_model_of_the_pending_entries)
 {
     enum { ENTRIES = 12 };
-    struct world *world = world_at_level_2();
+    struct world *world = world_without_events();
     int delivered_at[ENTRIES + 1] = {0}; /* The step of the last delivery, or 0. */
     int owner[ENTRIES + 1] = {0};
 
@@ -442,8 +437,7 @@ UNIT_MAIN(generated_ids_increase_while_the_clock_is_behind,
           operations_use_few_records_however_many_entries_are_pending,
           approximate_trimming_removes_whole_nodes_up_to_the_limit,
           approximate_trimming_keeps_at_most_one_node_of_bytes_too_many,
-          claim_delivers_the_longest_idle_entries_and_then_new_ones,
-          claim_needs_feature_level_2_and_a_valid_time,
+          claim_delivers_the_longest_idle_entries_and_then_new_ones, claim_needs_a_valid_time,
           claim_uses_few_records_once_its_index_is_built_in_steps,
           claim_follows_a_model_of_the_pending_entries, a_damaged_record_never_crashes_a_command,
           an_empty_attempt_marks_its_consumer_as_seen_once_per_second_but_not_as_active,

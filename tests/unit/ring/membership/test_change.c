@@ -199,7 +199,9 @@ TEST(a_fourth_member_takes_its_share_and_nothing_else_is_copied)
     ck_assert_uint_eq(settle(&now, wish_of(CHANGE_LEAVE, 2), &prng), PARTITIONS * 3 / 4);
     check_loads(&now, 3, 3);
     ck_assert_ptr_null(change_request_error(
-        &now, &(struct change_request){.kind = CHANGE_JOIN, .member = now.members[1]}));
+        &now, &(struct change_request){.kind = CHANGE_JOIN,
+                                       .feature_level = feature_level_supported(),
+                                       .member = now.members[1]}));
     configuration_release(&now);
 }
 
@@ -930,7 +932,6 @@ TEST(a_change_with_copysets_copies_what_its_plan_has_announced)
 
     prng_init(&prng, 1);
     first(&now, 12, 3);
-    now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
     go_on(&now, reshape, &prng, 1);
     ck_assert(now.uses_copysets);
     ck_assert_uint_eq(settle(&now, cancel, &prng), 0);
@@ -939,7 +940,6 @@ TEST(a_change_with_copysets_copies_what_its_plan_has_announced)
         struct change_request request = i == 0       ? reshape
                                         : i % 2 == 1 ? wish_of(CHANGE_JOIN, 20 + i)
                                                      : wish_of(CHANGE_LEAVE, i);
-        request.feature_level = FEATURE_LEVEL_2_1;
         change_preview(&now, &request, &then);
         ck_assert_uint_eq(settle(&now, request, &prng), planned_copies_left(&then));
         configuration_release(&then);
@@ -962,11 +962,9 @@ TEST(reshaping_ends_whatever_interrupts_it)
         unsigned n = 2 + round % 4, active = 0;
         struct configuration now;
         first(&now, 12, (uint8_t)n);
-        now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
         for (unsigned i = 0; i < 5; i++) {
             enum change_kind kind = KINDS[i == 0 ? 0 : prng_below(&prng, ARRAY_COUNT(KINDS))];
             struct change_request request = wish_of(kind, kind == CHANGE_JOIN ? 20 + i : 1 + i);
-            request.feature_level = FEATURE_LEVEL_2_1;
             go_on(&now, request, &prng, 1 + (unsigned)prng_below(&prng, 8));
         }
         settle(&now, (struct change_request){.kind = CHANGE_RESUME}, &prng);
@@ -987,7 +985,6 @@ TEST(a_recorded_target_that_names_a_leaving_member_is_planned_again)
 
     prng_init(&prng, 3);
     first(&now, 12, 3);
-    now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
     now.uses_copysets = true;
     go_on(&now, leave, &prng, 1);
     now.partitions[0].target.members[0] =

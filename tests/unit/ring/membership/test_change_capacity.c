@@ -126,7 +126,6 @@ static void complete_within(struct configuration *now, struct change_request req
 
     memset(members.live, true, sizeof(members.live));
     memset(reports, 0xff, sizeof(reports));
-    request.feature_level = FEATURE_LEVEL_2_1;
     while (change_next(now, &facts, &request, &next)) {
         configuration_release(now);
         *now = next;
@@ -149,7 +148,6 @@ TEST(a_join_relieves_full_members_that_have_copysets)
     struct configuration now;
 
     first(&now, 5, 3);
-    now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
     memset(limits, 0xff, sizeof(limits));
     complete_within(&now, wish_of(CHANGE_RESHAPE, 0), limits, loads);
     for (unsigned count = 5; count < 20; count++) {

@@ -90,7 +90,6 @@ static void create(unsigned count, enum layout new_layout)
     layout = new_layout;
     full = 0;
     first(&now, count, 3);
-    now.feature_level = now.required_level = FEATURE_LEVEL_2_1;
     for (unsigned m = 0; m < count; m++) {
         set_rack(&now.members[m].ring, m);
     }
@@ -107,7 +106,6 @@ static void join(void)
 {
     struct change_request request = wish_of(CHANGE_JOIN, now.members_count + 1U);
 
-    request.feature_level = FEATURE_LEVEL_2_1;
     set_rack(&request.member.ring, now.members_count);
     ck_assert(step(request));
 }

@@ -4,7 +4,6 @@
  * them with the mutant whose guard it needs, if it has one. */
 #include "base/mutant.h"
 #include "keyspace/recovery.h"
-#include "ring/membership/feature_level.h"
 
 #include "tests/lib/unit.h"
 #include "tests/unit/txn/commit/scene.h"
@@ -702,10 +701,9 @@ static void a_key_expires_between_two_checks(void)
 }
 
 /* A coordinator among A, B and C then asks the other two only once. */
-static void cast_one_set_at_level_2(void)
+static void cast_one_set_of_three(void)
 {
     cast_one_set(3);
-    cluster->feature_level = FEATURE_LEVEL_2_2;
     cluster->config.separate_value_min_bytes = UINT32_MAX; /* The checks read only whole records. */
 }
 
@@ -713,7 +711,7 @@ static void cast_one_set_at_level_2(void)
  * and then B checks both. */
 static void a_key_changes_after_the_check_of_the_coordinator(void)
 {
-    cast_one_set_at_level_2();
+    cast_one_set_of_three();
     run(A, "put y");
     struct rule *write = hold(M(WRITE), "A", "BC"), *check = hold(M(TXN_PREPARE), "A", "BC");
     run(A, "set x");
@@ -729,7 +727,7 @@ static void a_key_changes_after_the_check_of_the_coordinator(void)
  * B checks the SET of x that A has read. */
 static void a_key_changes_during_the_only_check_of_a_voter(void)
 {
-    cast_one_set_at_level_2();
+    cast_one_set_of_three();
     run(A, "put y");
     struct rule *write = hold(M(WRITE), "A", "BC");
     hold(M(TXN_PREPARE), "A", "C");
@@ -764,7 +762,7 @@ static void a_checked_value_is_not_synced(void)
 
 static void a_value_that_is_checked_once_is_not_synced(void)
 {
-    cast_one_set_at_level_2();
+    cast_one_set_of_three();
     check_an_unsynced_value();
 }
 
@@ -948,7 +946,7 @@ static void two_sets_straddle_a_transaction(void)
     cast_two_sets();
     struct rule *query = begin_a_set(A);
     advance_hlc(B, 500);
-    struct rule *late = hold(M(TXN_PREPARE), "B", "DEF");
+    struct rule *late = hold(ANY, "B", "DEF"); /* A probe would carry the clock of B. */
     run(B, "mset x z");
     release(query);
     run(D, "set z");

@@ -23,16 +23,16 @@ TEST(a_joining_node_receives_the_configuration)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 dc1/r1 2", "$-1\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 dc1/r1 2 LEVEL 4", "$-1\r\n");
     ck_assert_str_eq(fake->wished.member.address, "127.0.0.1:8004");
     ck_assert_str_eq(fake->wished.member.ring.rack, "dc1/r1");
     ck_assert_uint_eq(fake->wished.member.ring.weight, 2);
     fake->change = (struct change_result){
         .agreed = true, .done = true, .configuration = BYTES_LITERAL("all of it")};
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 dc1/r1 2", "$9\r\nall of it\r\n");
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 REPLACE n2", "$9\r\nall of it\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 dc1/r1 2 LEVEL 4", "$9\r\nall of it\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 REPLACE n2 LEVEL 4", "$9\r\nall of it\r\n");
     ck_assert_str_eq(fake->wished.replaces, "n2");
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 REPLACE", "-ERR syntax error\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 LEVEL 4 REPLACE", "-ERR syntax error\r\n");
     const char *wrong = "-ERR RF.JOIN needs a node name, a peer address (host:port), a rack and "
                         "a weight from 0 to 1000\r\n";
     expect(fake, "RF.JOIN n4 127.0.0.1 r1 2", wrong);
@@ -50,11 +50,10 @@ TEST(a_node_of_another_major_version_may_not_join)
     const char *refusal = "-ERR n4: the cluster runs version " RINGFORT_VERSION ", and the joining "
                           "node has another major version: install the cluster's version on it\r\n";
 
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd", refusal); /* Version 1.0. */
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd VERSION 20.0.0", refusal);
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 4.0.0 PLAN", refusal);
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 3.0.0", "$-1\r\n");
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 2.9.1", "$-1\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd VERSION 20.0.0 LEVEL 4", refusal);
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 4.0.0 LEVEL 4 PLAN", refusal);
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 3.0.0 LEVEL 4", "$-1\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 2.9.1 LEVEL 4", "$-1\r\n");
     fake_free(fake);
 }
 
@@ -63,9 +62,10 @@ TEST(the_slow_log_hides_the_proof_of_a_join)
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "CONFIG SET slowlog-log-slower-than 0", "+OK\r\n");
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd PLAN", "$9\r\ncopies:1\n\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd LEVEL 4 PLAN",
+           "$9\r\ncopies:1\n\r\n");
     const char *entry = fake_ask(fake, 1, "SLOWLOG GET 1");
-    ck_assert_ptr_nonnull(strstr(entry, "PROOF\r\n$10\r\n(redacted)\r\n$4\r\nPLAN"));
+    ck_assert_ptr_nonnull(strstr(entry, "PROOF\r\n$10\r\n(redacted)\r\n$5\r\nLEVEL"));
     fake_free(fake);
 }
 END_TEST
@@ -76,7 +76,7 @@ TEST(a_plan_changes_nothing)
 
     fake->change = (struct change_result){.problem = "the change is not allowed"};
     expect(fake, "RF.LEAVE n2 PLAN", "$9\r\ncopies:1\n\r\n");
-    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 plan", "$9\r\ncopies:1\n\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 LEVEL 4 plan", "$9\r\ncopies:1\n\r\n");
     expect(fake, "RF.REMOVE n9 PLAN", "-ERR n9: no member has this name\r\n");
     expect(fake, "RF.LEAVE n2 now", "-ERR syntax error\r\n");
     fake_free(fake);

@@ -1,7 +1,6 @@
 /* tests/unit/redis/command/admin/test_sentinel.c - the choice of the master, and what
  * sentinel-listen reveals. */
 #include "redis/pubsub/pubsub.h"
-#include "ring/membership/feature_level.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 #define ADDRESS(port) "*2\r\n$9\r\n127.0.0.1\r\n$4\r\n" #port "\r\n"
@@ -183,18 +182,14 @@ TEST(replica_listen_is_a_replica_whichever_node_is_the_master)
 }
 END_TEST
 
-TEST(the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0)
+TEST(the_master_is_the_choice_of_most_members)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     for (unsigned i = 0; i < 3; i++) {
-        fake->members[i].feature_level = FEATURE_LEVEL_2_1;
         fake->members[i].named_master = i == 0 ? 1 : 2;
     }
     expect(fake, ASK, ADDRESS(7002));
-    fake->members[2].feature_level = 0;
-    expect(fake, ASK, ADDRESS(7001));
-    fake->members[2].feature_level = FEATURE_LEVEL_2_1;
     fake->members[1].live = fake->members[1].has_pong = false; /* It has not been reached yet. */
     fake->members[0].named_master = 0;
     expect(fake, ASK, "*-1\r\n");
@@ -213,4 +208,4 @@ UNIT_MAIN(the_master_is_the_first_member_that_is_ready_and_stays,
           the_other_hosts_that_are_ready_are_the_replicas,
           a_question_for_replicas_changes_nothing_for_the_clients_of_client_listen,
           replica_listen_is_a_replica_whichever_node_is_the_master,
-          the_master_is_the_choice_of_most_members_unless_one_runs_version_2_0)
+          the_master_is_the_choice_of_most_members)

@@ -77,10 +77,9 @@ END_TEST
 TEST(main_options_are_listed_first_and_internal_ones_last)
 {
     static const char *const IN_ORDER[] = {
-        "## Main options",           "| `secret-file` |",          "## Eviction",
-        "| `maxmemory` |",           "## Options of one database", "| `db.0.r` |",
-        "## Internal options",       "## Retired options",         "| `digest-reads` |",
-        "## Ignored Redis settings",
+        "## Main options",     "| `secret-file` |",          "## Eviction",
+        "| `maxmemory` |",     "## Options of one database", "| `db.0.r` |",
+        "## Internal options", "## Ignored Redis settings",
     };
     struct buf text;
 
@@ -612,14 +611,14 @@ TEST(the_catalog_has_no_password_and_overrides_the_configuration)
     fake_open(fake, 1, LISTENER_STANDALONE);
     expect_of(fake, 1, "AUTH secret", "+OK\r\n");
     expect_of(fake, 1, "ACL SETUSER a >hunter2 \"(~x) +set)\"", "+OK\r\n");
-    ck_assert_ptr_null(memmem(fake->values[0].value, fake->values[0].value_size, "hunter2", 7));
     expect_of(fake, 1, "ACL DELUSER b b c", ":1\r\n");
     ck_assert(
         starts_with(fake_ask(fake, 1, "ACL SETUSER default nopass"), "-ERR the user default"));
     fake->txn_outcome = OUTCOME_NO_QUORUM;
     ck_assert(starts_with(fake_ask(fake, 1, "ACL DELUSER a"), "-TRYAGAIN "));
 
-    struct bytes catalog = {fake->values[0].value, fake->values[0].value_size};
+    struct bytes catalog = arena_copy_bytes(&fake->kept, acl_catalog_installed(fake->clients->acl));
+    ck_assert_ptr_null(memmem(catalog.data, catalog.size, "hunter2", 7));
     clients_free(fake->clients);
     fake_start(fake);
     ck_assert(!clients_on_users(fake->clients, fake->now, (struct bytes){catalog.data, 11}));

@@ -175,7 +175,7 @@ static const struct {
      "$-1~",
      ""},
     {2, "HELLO 3",
-     "%7~$6~server~$5~redis~$7~version~$5~7.4.0~$5~proto~:3~$2~",
+     "%7~$6~server~$5~redis~$7~version~$5~8.4.0~$5~proto~:3~$2~",
      ""},
     {2, "UNSUBSCRIBE",
      ">3~$11~unsubscribe~_~:0~",
@@ -223,7 +223,7 @@ static const struct {
      ":1~",
      ">3~$8~smessage~$1~q~$1~m~"},
     {2, "HELLO 2",
-     "*14~$6~server~$5~redis~$7~version~$5~7.4.0~$5~proto~:2~$2~",
+     "*14~$6~server~$5~redis~$7~version~$5~8.4.0~$5~proto~:2~$2~",
      ""},
     {2, "GET x",
      "-ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are"
