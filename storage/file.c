@@ -187,8 +187,10 @@ static bool is_device(const char *path)
 
 static bool may_reuse(const struct stat *status, bool appends)
 {
+    bool is_private = (status->st_mode & (S_IRWXG | S_IRWXO)) == 0;
+
     return status->st_uid == geteuid() && status->st_nlink == 1 &&
-           (S_ISFIFO(status->st_mode) || (appends && S_ISREG(status->st_mode)));
+           (S_ISFIFO(status->st_mode) || (S_ISREG(status->st_mode) && (appends || is_private)));
 }
 
 int file_create(const char *path, bool appends)
@@ -211,6 +213,9 @@ int file_create(const char *path, bool appends)
     int fd = close_and_return(directory, openat(directory, name, flags | O_NOFOLLOW));
     if (fd >= 0 && (fstat(fd, &status) != 0 || !may_reuse(&status, appends))) {
         return close_and_return(fd, fail(EEXIST)); /* Somebody has just exchanged the file. */
+    }
+    if (fd >= 0 && !appends && S_ISREG(status.st_mode) && ftruncate(fd, 0) != 0) {
+        return close_and_return(fd, -1);
     }
     return fd;
 }

@@ -1,9 +1,9 @@
 /* storage/file.h - reads, creates, writes and replaces files.
  *
  * A subcommand may run as root in a directory in which other users write. They can put a symbolic
- * link, a hard link or a file of their own at any name. The functions here therefore write only to
- * files that they have just created, with mode 0600, and replace whatever had the name. For the
- * directories of a path, they follow only the links of this user and of root. chaos/folder.py has
+ * link, a hard link or a file of their own at any name. The functions here therefore replace such
+ * an entry by a new file with mode 0600, and never write to it. For the directories of a path, they
+ * follow only the links of this user and of root. chaos/folder.py has
  * the same rules.
  *
  * Functions that return a descriptor return -1 and set errno on failure. Others that return an int
@@ -30,9 +30,9 @@ int file_open_directory(const char *path, bool creates);
 /* Do the same for the directory that contains `path`, and point *name at the rest of `path`. */
 int file_open_parent(const char *path, bool creates, const char **name);
 
-/* Open the output file of a subcommand for writing. With `appends`, a file that belongs to this
- * user and has no other name is continued. A named pipe of this user, and devices such as
- * /dev/stdout, are opened as they are. */
+/* Open the output file of a subcommand for writing. A file of this user that has no other name is
+ * continued with `appends`, and otherwise emptied if nobody else can read it. A named pipe of this
+ * user, and devices such as /dev/stdout, are opened as they are. Anything else is replaced. */
 int file_create(const char *path, bool appends);
 /* Return a stream for file_create(path, false), or NULL with errno set. */
 FILE *file_create_stream(const char *path);

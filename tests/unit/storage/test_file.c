@@ -75,6 +75,10 @@ TEST(only_a_file_of_this_user_is_continued)
     expect_contents("log", "ab");
     put("log", false /* appends */, "c");
     expect_contents("log", "c");
+    struct stat status;
+    ck_assert_int_eq(chmod("log", 0644), 0);
+    put("log", false /* appends */, "c");
+    ck_assert(stat("log", &status) == 0 && (status.st_mode & 07777) == 0600);
     if (geteuid() == 0 && chown("log", NOBODY, NOBODY) == 0) {
         put("log", true /* appends */, "d");
         expect_contents("log", "d");
