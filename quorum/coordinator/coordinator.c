@@ -19,7 +19,20 @@ static void begin(struct coordinator *coordinator, struct request *request);
 static void on_disk_read(void *context, const struct load_waiter *waiter, struct bytes key,
                          enum err err);
 
-/* -- The path of a GET and a SET. */
+/* -- The path of a GET and a SET.
+ *
+ * In a healthy cluster, n1 is a replica of k, N = 3 and R = W = 2. Every admission_ check passes.
+ *
+ *     coordinator_start  A client of n1 sends GET k or SET k v.
+ *     begin              n1 loads its own record of k.
+ *     on_loaded          query_start asks n2 what it holds of k.
+ *     on_complete        n2 has responded, so R records are known. n1 loads its record again.
+ *     on_loaded          decide_request merges the records.
+ *                        A GET that finds them equal replies here. Otherwise it repairs them.
+ *                        A SET stores a version that replaces them, and sends it to n2 and n3.
+ *     on_complete        The version or the repair is durable on W replicas, and n1 replies.
+ *
+ * A single-phase write has no query, like the put() of Dynamo. */
 
 void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
 {
@@ -81,14 +94,20 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
     }
 }
 
+/* A round has its quorum: W acknowledgements end the request, and R responses lead to its decision.
+ */
 static void on_complete(struct round *round)
 {
+    struct coordinator *coordinator = round->pending.context;
+    struct request *request = request_of_round(round);
+    const struct responses *responses = &round->responses;
+
     if (round->kind == ROUND_WRITE) {
-        replicate_finish(round->pending.context, request_of_round(round));
-    } else if (round->responses.known_count == 0 ||
-               request_hold_values(round->pending.context, request_of_round(round),
-                                   round->responses.known, round->responses.known_count)) {
-        coordinator_load(round->pending.context, request_of_round(round), REQUEST_DECIDING);
+        replicate_finish(coordinator, request);
+    } else if (responses->known_count == 0 ||
+               request_hold_values(coordinator, request, responses->known,
+                                   responses->known_count)) {
+        coordinator_load(coordinator, request, REQUEST_DECIDING);
     }
 }
 

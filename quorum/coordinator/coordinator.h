@@ -5,7 +5,7 @@
  * version that supersedes all that it saw. A read queries R replicas, and writes the value back
  * unless W replicas are known to hold it. model/quorum_model.py is the specification.
  *
- * A SET or a GET passes through these files, each of which reads from top to bottom:
+ * A SET or a GET passes through these files, in this order:
  *
  *     coordinator.c   start the request, load the local record, and call the phases
  *     query.c         query phase: a quorum round that collects R responses
@@ -13,6 +13,10 @@
  *     operation.c     build the result; apply the new version locally
  *     read_repair.c   for a read: write the merged versions back, unless W replicas hold them
  *     replicate.c     write phase: a quorum round that collects W durable acknowledgements
+ *
+ * round/round.h sends the messages of both phases, record/tally.h counts the quorums, and
+ * replica/replica.h answers at the other replicas. A replica that misses a write gets it by read
+ * repair or anti-entropy, or by hinted handoff if the quorum is sloppy (round/sloppy.h).
  *
  * request.h describes a request and its states. The side cases have their own files:
  *

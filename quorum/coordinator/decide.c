@@ -20,6 +20,132 @@
 
 enum { SIBLINGS_LOG_S = 60 };
 
+static bool may_decide(struct coordinator *coordinator, struct request *request,
+                       struct query_result *found);
+static bool may_write_single_phase(struct coordinator *coordinator, struct request *request,
+                                   const struct local_record *local);
+static bool refuse_collection(struct coordinator *coordinator, struct request *request,
+                              const struct object *object, uint64_t sequence);
+static bool has_separate_payload(struct coordinator *coordinator, const struct request *request,
+                                 const struct query_result *found);
+static void count_siblings(struct quorum_stats *stats, const struct request *request,
+                           const struct object *object);
+
+/* -- The main path. */
+
+/* A read may return a value only once W replicas hold it. Otherwise a later read could miss it. */
+static void complete_read(struct coordinator *coordinator, struct request *request,
+                          const struct query_result *found)
+{
+    bool enough = request_has_w_responders(request) || MUTANT(write_back_needs_only_r);
+    bool is_contested = request->round.responses.is_contested ||
+                        locks_contest(coordinator->locks, request->op.key, found->local.object);
+    bool agreed = found->merged.same && (request->op.one_round || (enough && !is_contested));
+
+    ASSERT(!request_writes(request));
+    /* A read repair sends the payload. It may also replace one that a range tombstone hides. */
+    if (!agreed && !request->needs_payload && has_separate_payload(coordinator, request, found)) {
+        request->needs_payload = true;
+        coordinator_load(coordinator, request, REQUEST_DECIDING);
+        return;
+    }
+    if (!agreed && !request_hold_values(coordinator, request, found->merged.object.versions,
+                                        found->merged.object.versions_count)) {
+        return;
+    }
+    get_fill_result(coordinator, request, &found->merged);
+    if (request->result.has_siblings) {
+        count_siblings(&coordinator->env->stats, request, &found->merged.object);
+    }
+    if (agreed) {
+        coordinator->env->stats.reads_without_repair++;
+        request->result.held = enough;
+    }
+    if (agreed || MUTANT(no_write_back)) {
+        replicate_reply_when_durable(
+            coordinator, request,
+            store_read_sequence(coordinator->store, request->op.key, found->local.sequence));
+    } else {
+        read_repair_start(coordinator, request, found);
+    }
+}
+
+/* The quorum write: store a version that replaces all that the query has found, and send it to the
+ * other replicas. The first step of a forwarded write only reports what it has found
+ * (forwarding.h). */
+static void start_write(struct coordinator *coordinator, struct request *request,
+                        const struct query_result *found)
+{
+    /* A write that returns the old value would show one sibling, and remove all. */
+    if (request->op.want_old && request->op.string_only && request->result.has_siblings) {
+        request_finish(coordinator, request, OUTCOME_SIBLINGS);
+        return;
+    }
+    if (request->op.step == OP_STEP_QUERY) {
+        put_describe(coordinator, request, found);
+        request_finish(coordinator, request, OUTCOME_DONE);
+        return;
+    }
+    put_apply(coordinator, request, operation_of(request), found);
+    replicate_start(coordinator, request, coordinator->commit->sequence);
+}
+
+void decide_request(struct coordinator *coordinator, struct request *request,
+                    const struct local_record *local)
+{
+    const struct operation *operation = operation_of(request);
+    struct query_result found = {.local = *local};
+
+    request_move(coordinator, request, REQUEST_DECIDING);
+    if (!operation->unmerged) {
+        if (!may_decide(coordinator, request, &found) ||
+            refuse_collection(coordinator, request, &found.merged.object, local->sequence)) {
+            return;
+        }
+    }
+    switch (operation->decide(coordinator, request, &found)) {
+    case DECISION_READ:
+        complete_read(coordinator, request, &found);
+        return;
+    case DECISION_WRITE:
+        if (admission_before_write(coordinator, request)) {
+            start_write(coordinator, request, &found);
+        }
+        return;
+    case DECISION_WRITE_ADMITTED:
+        start_write(coordinator, request, &found);
+        return;
+    case DECISION_REPLY:
+        replicate_reply_when_durable(coordinator, request, local->sequence);
+        return;
+    case DECISION_HANDLED:
+        return;
+    }
+}
+
+void decide_single_phase(struct coordinator *coordinator, struct request *request,
+                         const struct local_record *local)
+{
+    struct query_result found = {.local = *local};
+
+    ASSERT(request_is_single_phase(request));
+    if (!may_write_single_phase(coordinator, request, local)) {
+        return;
+    }
+    request_move(coordinator, request, REQUEST_DECIDING);
+    if (refuse_collection(coordinator, request, local->object, local->sequence)) {
+        return;
+    }
+    if (!request_is_causal(request)) { /* A causal write names the versions that it replaces. */
+        const struct dotset *dots = &coordinator->vnodes->partitions[request->partition].vector;
+        const struct merge_own own = {
+            .object = local->object, .vector = dots, .applied = dots, .wall_ms = request->wall_ms};
+        merge_read_responses(&own, NULL, 0, &coordinator->env->step, &found.merged);
+        get_fill_result(coordinator, request, &found.merged);
+    }
+    start_write(coordinator, request, &found);
+}
+
 /* -- Checks before a decision and before a single-phase write.
  *
  * A check returns true if the request continues on the main path, as a SET or GET in a healthy
@@ -95,7 +221,26 @@ static bool may_write_single_phase(struct coordinator *coordinator, struct reque
     return true;
 }
 
-/* -- The main path. */
+/* Fail an operation on strings if `object` shows a collection, and then return true. No write-back
+ * is needed: a transaction has written the head, so W replicas hold it or its lock. */
+static bool refuse_collection(struct coordinator *coordinator, struct request *request,
+                              const struct object *object, uint64_t sequence)
+{
+    const struct version *winner =
+        op_needs_string(&request->op)
+            ? object_shown(object, request->wall_ms, &coordinator->env->step)
+            : NULL;
+
+    if (winner == NULL || !version_is_head(winner)) {
+        return false;
+    }
+    request->outcome = OUTCOME_WRONG_TYPE;
+    request->result.type = winner->type;
+    replicate_reply_when_durable(coordinator, request, sequence);
+    return true;
+}
+
+/* -- Details of a read. */
 
 static bool has_separate_payload(struct coordinator *coordinator, const struct request *request,
                                  const struct query_result *found)
@@ -122,133 +267,4 @@ static void count_siblings(struct quorum_stats *stats, const struct request *req
     stats->sibling_reads++;
     stats->siblings_read += count;
     stats->siblings_read_max = MAX(stats->siblings_read_max, count);
-}
-
-/* A read may return a value only once W replicas hold it. Otherwise a later read could miss it. */
-static void complete_read(struct coordinator *coordinator, struct request *request,
-                          const struct query_result *found)
-{
-    bool enough = request_has_w_responders(request) || MUTANT(write_back_needs_only_r);
-    bool is_contested = request->round.responses.is_contested ||
-                        locks_contest(coordinator->locks, request->op.key, found->local.object);
-    bool agreed = found->merged.same && (request->op.one_round || (enough && !is_contested));
-
-    ASSERT(!request_writes(request));
-    /* A read repair sends the payload. It may also replace one that a range tombstone hides. */
-    if (!agreed && !request->needs_payload && has_separate_payload(coordinator, request, found)) {
-        request->needs_payload = true;
-        coordinator_load(coordinator, request, REQUEST_DECIDING);
-        return;
-    }
-    if (!agreed && !request_hold_values(coordinator, request, found->merged.object.versions,
-                                        found->merged.object.versions_count)) {
-        return;
-    }
-    get_fill_result(coordinator, request, &found->merged);
-    if (request->result.has_siblings) {
-        count_siblings(&coordinator->env->stats, request, &found->merged.object);
-    }
-    if (agreed) {
-        coordinator->env->stats.reads_without_repair++;
-        request->result.held = enough;
-    }
-    if (agreed || MUTANT(no_write_back)) {
-        replicate_reply_when_durable(
-            coordinator, request,
-            store_read_sequence(coordinator->store, request->op.key, found->local.sequence));
-    } else {
-        read_repair_start(coordinator, request, found);
-    }
-}
-
-/* Fail an operation on strings if `object` shows a collection, and then return true. No write-back
- * is needed: a transaction has written the head, so W replicas hold it or its lock. */
-static bool refuse_collection(struct coordinator *coordinator, struct request *request,
-                              const struct object *object, uint64_t sequence)
-{
-    const struct version *winner =
-        op_needs_string(&request->op)
-            ? object_shown(object, request->wall_ms, &coordinator->env->step)
-            : NULL;
-
-    if (winner == NULL || !version_is_head(winner)) {
-        return false;
-    }
-    request->outcome = OUTCOME_WRONG_TYPE;
-    request->result.type = winner->type;
-    replicate_reply_when_durable(coordinator, request, sequence);
-    return true;
-}
-
-static void start_write(struct coordinator *coordinator, struct request *request,
-                        const struct query_result *found)
-{
-    /* A write that returns the old value would show one sibling, and remove all. */
-    if (request->op.want_old && request->op.string_only && request->result.has_siblings) {
-        request_finish(coordinator, request, OUTCOME_SIBLINGS);
-        return;
-    }
-    if (request->op.step == OP_STEP_QUERY) {
-        put_describe(coordinator, request, found);
-        request_finish(coordinator, request, OUTCOME_DONE);
-        return;
-    }
-    put_apply(coordinator, request, operation_of(request), found);
-    replicate_start(coordinator, request, coordinator->commit->sequence);
-}
-
-void decide_request(struct coordinator *coordinator, struct request *request,
-                    const struct local_record *local)
-{
-    const struct operation *operation = operation_of(request);
-    struct query_result found = {.local = *local};
-
-    request_move(coordinator, request, REQUEST_DECIDING);
-    if (!operation->unmerged) {
-        if (!may_decide(coordinator, request, &found) ||
-            refuse_collection(coordinator, request, &found.merged.object, local->sequence)) {
-            return;
-        }
-    }
-    switch (operation->decide(coordinator, request, &found)) {
-    case DECISION_READ:
-        complete_read(coordinator, request, &found);
-        return;
-    case DECISION_WRITE:
-        if (admission_before_write(coordinator, request)) {
-            start_write(coordinator, request, &found);
-        }
-        return;
-    case DECISION_WRITE_ADMITTED:
-        start_write(coordinator, request, &found);
-        return;
-    case DECISION_REPLY:
-        replicate_reply_when_durable(coordinator, request, local->sequence);
-        return;
-    case DECISION_HANDLED:
-        return;
-    }
-}
-
-void decide_single_phase(struct coordinator *coordinator, struct request *request,
-                         const struct local_record *local)
-{
-    struct query_result found = {.local = *local};
-
-    ASSERT(request_is_single_phase(request));
-    if (!may_write_single_phase(coordinator, request, local)) {
-        return;
-    }
-    request_move(coordinator, request, REQUEST_DECIDING);
-    if (refuse_collection(coordinator, request, local->object, local->sequence)) {
-        return;
-    }
-    if (!request_is_causal(request)) { /* A causal write names the versions that it replaces. */
-        const struct dotset *dots = &coordinator->vnodes->partitions[request->partition].vector;
-        const struct merge_own own = {
-            .object = local->object, .vector = dots, .applied = dots, .wall_ms = request->wall_ms};
-        merge_read_responses(&own, NULL, 0, &coordinator->env->step, &found.merged);
-        get_fill_result(coordinator, request, &found.merged);
-    }
-    start_write(coordinator, request, &found);
 }

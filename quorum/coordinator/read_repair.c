@@ -14,6 +14,8 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/settling.h"
 
+/* Return the message that tells a replica which versions survive the merge, and which are obsolete.
+ */
 static struct message *repair_message(struct request *request, const struct merged *merged)
 {
     struct message *message = round_repair_message(&request->round, &merged->object);
@@ -98,6 +100,7 @@ void read_repair_start(struct coordinator *coordinator, struct request *request,
     ASSERT(request_wants_payloads(request)); /* A repair must carry the values. */
     env->stats.read_repair_started++;
     request->write.message = repair_message(request, &found->merged);
+    /* This replica is repaired first, and the others once that is durable. */
     if (round_repair_local(&request->round, found->local.object, &found->merged, &updated)) {
         sequence = coordinator->commit->sequence;
     }

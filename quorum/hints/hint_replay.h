@@ -3,7 +3,8 @@
  *
  * For each target, a window of hints is read in sequence order and sent as replicated writes,
  * within a rate limit. The next window is read when every hint has been acknowledged or refused. A
- * hint that is refused or times out stays stored and is sent again later. */
+ * hint is deleted once its write is acknowledged. One that is refused or times out stays stored and
+ * is sent again later. */
 #pragma once
 
 #include "base/base.h"

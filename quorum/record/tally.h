@@ -4,9 +4,10 @@
  * partition moves, it has a new and an old replica set, and a quorum is needed in both
  * (model/move_model.py). Pure; owns no memory.
  *
- * Every quorum is counted here: a caller collects a mask, builds a struct tally, and asks
- * tally_is_met. A mask cannot count a replica twice, and a tally ignores the members outside its
- * sets. For voters that are in no replica list, tally_of_list numbers them by their position. */
+ * Every quorum of replicas is counted here: a caller collects a mask, builds a struct tally, and
+ * asks tally_is_met. A mask cannot count a replica twice, and a tally ignores the members outside
+ * its sets. For voters that are in no replica list, tally_of_list numbers them by their position.
+ */
 #pragma once
 
 #include "quorum/record/replicas.h"

@@ -362,6 +362,7 @@ static void probe(struct round *round, uint32_t slow)
     }
 }
 
+/* Hinted handoff: give a sloppy write to fallbacks in place of the replicas that are not ready. */
 static void send_hints(struct round *round)
 {
     struct rounds *rounds = round->rounds;

@@ -5,6 +5,11 @@
  * replica counts towards W once, by its own acknowledgement or by that of its fallback. Only writes
  * that are not linearizable use a sloppy quorum.
  *
+ * For example, n1 coordinates a write with W = 2 while the replicas n2 and n3 are down. It sends
+ * one hint to the fallback n4 and one to n5, and replies when either is durable
+ * (hints/hint_store.h). When n2 returns, n4 sends it the write, and then deletes the hint
+ * (hints/hint_replay.h).
+ *
  * A hint is sent only after the write is durable locally. The coordinator's dot set then contains
  * the write, so tombstone GC waits for it, and a late hint cannot restore a deleted key
  * (model/hint_model.py). vnode/hint_wait.h takes over if that dot set is lost.
