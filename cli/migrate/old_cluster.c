@@ -174,9 +174,6 @@ bool old_cluster_init(struct old_cluster *cluster, const struct old_cluster_opti
     if (is_open) {
         cluster->sources.wall_ms = find_stop_ms(cluster, &arena);
     }
-    for (unsigned i = 0; i < cluster->count; i++) {
-        old_vnodes_release(&cluster->nodes[i].vnodes);
-    }
     arena_release(&arena);
     return is_open;
 }
@@ -185,6 +182,7 @@ void old_cluster_release(struct old_cluster *cluster)
 {
     snapshot_sources_release(&cluster->sources);
     for (unsigned i = 0; i < cluster->count; i++) {
+        old_vnodes_release(&cluster->nodes[i].vnodes);
         old_store_free(cluster->nodes[i].store);
     }
     mem_free(cluster->is_salvaged);

@@ -160,7 +160,7 @@ def check_unit(machine):
     check_equal((show("MainPID"), show("StatusText")), (pid, "ready"), "the node after a reload and an upgrade")
     advice = shell("/var/lib/dpkg/info/ringfort.postinst configure 1.0.0")
     check(
-        "maxmemory" in advice and "systemctl restart" not in advice, f"the advice after an upgrade from 1.0: {advice}"
+        "upgrade.md" in advice and "systemctl restart" not in advice, f"the advice after an upgrade from 1.0: {advice}"
     )
     shell("apt-get purge -y ringfort")
     check_equal(show("ActiveState"), "inactive", "the unit after a purge")

@@ -152,6 +152,18 @@ def a_damaged_piece_is_taken_from_another_replica(cluster):
     check_equal(call(cluster, "MGET", "large", "string"), [None, b"value"], "the values")
 
 
+def a_damaged_table_file_needs_a_quorum_of_the_other_replicas(cluster):
+    directory = copy_of(cluster, "1.0", "changed")
+    flip_byte(directory / "n1/store/000021.sst", 0.25)  # It has the records.
+    load(cluster, "migrate", nodes(directory), 0, "n1 has damaged records")
+    check_replies(cluster, directory)
+    load(cluster, "migrate", nodes(directory, without=("n2",)), 1, "have undamaged files", "is incomplete")
+    load(cluster, "migrate", ["--salvage", *nodes(directory, without=("n2",))], 3, "partitions had no quorum")
+    check_replies(cluster, directory)
+    flip_byte(directory / "n1/store/000019.sst", 0.25)  # It has the metadata.
+    check_refused(cluster, nodes(directory), "n1 is damaged", "leave this one out")
+
+
 def a_store_that_has_lost_commits_does_not_count(cluster):
     for release in ("0.1-strings", "1.0"):
         directory = copy_of(cluster, release, "killed")
@@ -213,6 +225,7 @@ def body():
                 a_cluster_with_keys_is_refused_unless_they_are_kept,
                 an_incomplete_migration_can_be_repeated,
                 a_damaged_piece_is_taken_from_another_replica,
+                a_damaged_table_file_needs_a_quorum_of_the_other_replicas,
                 a_store_that_has_lost_commits_does_not_count,
                 old_backups_are_restored,
                 a_damaged_old_backup_is_refused,
