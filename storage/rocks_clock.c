@@ -4,6 +4,7 @@
  * has run out of space. A clock that is set back would lengthen such a wait by as much. The linker
  * therefore passes those calls through this file (cmake/layers.cmake). */
 #include <pthread.h>
+#include <sys/time.h>
 #include <time.h>
 
 #include "base/time_units.h"
@@ -17,11 +18,12 @@ int __wrap_pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *mu
                                   const struct timespec *deadline)
 {
     const long second_ns = (long)NS_PER_SECOND;
-    struct timespec wall, until;
+    struct timeval wall;
+    struct timespec until;
 
-    clock_gettime(CLOCK_REALTIME, &wall);
+    gettimeofday(&wall, NULL); /* RocksDB has computed the deadline from this function. */
     clock_gettime(CLOCK_MONOTONIC, &until);
-    long ns = until.tv_nsec + deadline->tv_nsec - wall.tv_nsec + second_ns; /* It is positive. */
+    long ns = until.tv_nsec + deadline->tv_nsec - wall.tv_usec * (long)NS_PER_US + second_ns;
     until.tv_sec += deadline->tv_sec - wall.tv_sec - 1 + ns / second_ns;
     until.tv_nsec = ns % second_ns;
     return pthread_cond_clockwait(condition, mutex, CLOCK_MONOTONIC, &until);

@@ -2,22 +2,13 @@
  * is ahead of the kernel's, which is the effect of a clock that is set back during the wait. */
 #include <errno.h>
 #include <pthread.h>
-#include <sys/syscall.h>
+#include <sys/time.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/time_units.h"
 #include "tests/lib/unit.h"
 
 enum { AHEAD_S = 3600, WAIT_NS = 20 * NS_PER_MS };
-
-int clock_gettime(clockid_t clock, struct timespec *out)
-{
-    int result = (int)syscall(SYS_clock_gettime, clock, out);
-
-    out->tv_sec += clock == CLOCK_REALTIME ? AHEAD_S : 0;
-    return result;
-}
 
 static uint64_t now_ns(clockid_t clock)
 {
@@ -27,13 +18,23 @@ static uint64_t now_ns(clockid_t clock)
     return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
 }
 
+int gettimeofday(struct timeval *restrict out, void *restrict zone)
+{
+    uint64_t wall_ns = now_ns(CLOCK_REALTIME);
+
+    (void)zone;
+    *out = (struct timeval){(time_t)(wall_ns / NS_PER_SECOND) + AHEAD_S,
+                            (suseconds_t)(wall_ns % NS_PER_SECOND / NS_PER_US)};
+    return 0;
+}
+
 /* If the wait followed the wall clock, the test would time out. */
 TEST(a_wait_lasts_as_long_as_its_deadline_was_ahead)
 {
     pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
     pthread_cond_t condition = PTHREAD_COND_INITIALIZER;
     uint64_t began_ns = now_ns(CLOCK_MONOTONIC), until_ns = now_ns(CLOCK_REALTIME) + WAIT_NS;
-    const struct timespec until = {(time_t)(until_ns / NS_PER_SECOND),
+    const struct timespec until = {(time_t)(until_ns / NS_PER_SECOND) + AHEAD_S,
                                    (long)(until_ns % NS_PER_SECOND)};
 
     pthread_mutex_lock(&mutex);
