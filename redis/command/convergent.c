@@ -8,6 +8,8 @@
 #include "redis/session/outcome.h"
 #include "redis/types/generic/convergent.h"
 
+enum { SHORT_ARGS_MAX = 1024, SLICE_WORK = CLIENTS_STEP_WORK / 8 };
+
 /* Initialize `program` with the command of `call`. */
 static void build_program(struct buf *program, const struct call *call, const struct bytes *argv,
                           uint32_t argc)
@@ -46,36 +48,72 @@ static bool parse_output(struct call *call, struct bytes bytes, struct program_o
 
 /* ---- Reads ---- */
 
-/* The operation has counted the lookup and published any miss, so the effects are not needed. */
+/* The state of a call while its command runs on the value. */
+struct merged_read {
+    struct merged_run *run;
+    struct edit_input input;
+    struct buf program, value, output;
+};
+
+static void release_read(struct call *call)
+{
+    struct merged_read *read = call->state;
+
+    convergent_end_read(read->run);
+    buf_release(&read->program);
+    buf_release(&read->value);
+    buf_release(&read->output);
+}
+
+/* The operation has counted the lookup and published any miss, so the effects are not needed. Only
+ * a read with a copy of the value can outlast the step. */
+static void continue_read(struct call *call)
+{
+    struct merged_read *read = call->state;
+    struct program_output parsed;
+    struct program_result own;
+
+    while (!convergent_continue(read->run)) {
+        clients_charge(call->clients, SLICE_WORK, 0);
+        if (read->value.size == read->input.value.size && clients_event_is_long(call->clients)) {
+            call_yield(call, continue_read);
+            return;
+        }
+    }
+    if (parse_output(call, buf_bytes(&read->output), &parsed, &own)) {
+        result_reply(call, &(struct program_result){.reply = own.reply});
+    } else {
+        call_finish(call);
+    }
+}
+
 void convergent_read(struct call *call, const struct op_result *result)
 {
     struct clients *clients = call->clients;
     const struct data_host host = host_of(clients);
-    struct program_output parsed;
-    struct program_result own;
-    struct buf program, output;
+    struct merged_read *read = mem_alloc(sizeof(*read));
     uint32_t argc;
     const struct bytes *argv = command_args_unpack(&clients->arena, buf_bytes(&call->args), &argc);
     uint64_t seed;
 
     clients->io.random(clients->io.context, (uint8_t *)&seed, sizeof(seed));
-    build_program(&program, call, argv, argc);
-    buf_init(&output, CLIENTS_BUF_SIZE_MAX);
-    convergent_execute(&host,
-                       &(struct edit_input){.program = buf_bytes(&program),
-                                            .now_ms = clients->now.wall_ms,
-                                            .found = result->found,
-                                            .type = result->type,
-                                            .value = result->value,
-                                            .expiry_ms = result->expiry_ms},
-                       seed, &output, NULL /* arena */, NULL /* edit */);
-    if (parse_output(call, buf_bytes(&output), &parsed, &own)) {
-        result_reply(call, &(struct program_result){.reply = own.reply});
-    } else {
-        call_finish(call);
+    build_program(&read->program, call, argv, argc);
+    buf_init(&read->value, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&read->output, CLIENTS_BUF_SIZE_MAX);
+    read->input = (struct edit_input){.program = buf_bytes(&read->program),
+                                      .now_ms = clients->now.wall_ms,
+                                      .found = result->found,
+                                      .type = result->type,
+                                      .value = result->value,
+                                      .expiry_ms = result->expiry_ms};
+    if (argc > SHORT_ARGS_MAX) {
+        buf_put_bytes(&read->value, result->value);
+        read->input.value = buf_bytes(&read->value);
+        call_count_request(call, read->program.size + read->value.size);
     }
-    buf_release(&output);
-    buf_release(&program);
+    read->run = convergent_begin_read(&host, &read->input, seed, &read->output);
+    (void)call_set_state(call, read, release_read);
+    continue_read(call);
 }
 
 /* ---- Writes ---- */

@@ -291,7 +291,7 @@ static enum resp_result parse_length(struct resp_parser *parser, const struct re
 }
 
 /* Continue scanning from the parser's position. `collect` requires a scan from the first byte,
- * so a request that arrived in several reads is scanned again once it is complete. */
+ * so a request that arrived in several reads is left to collect_scanned. */
 static enum resp_result scan_array(struct resp_parser *parser, const struct resp_limits *limits,
                                    struct bytes in, bool collect, struct resp_args *args)
 {
@@ -329,6 +329,24 @@ static enum resp_result scan_array(struct resp_parser *parser, const struct resp
     return RESP_REQUEST;
 }
 
+/* List the `count` arguments of a request that scan_array has accepted. A second scan of millions
+ * of arguments would take several times as long, and all of that in one step of the loop. */
+static void collect_scanned(struct bytes in, uint32_t count, struct resp_args *args)
+{
+    const uint8_t *at = (const uint8_t *)memchr(in.data, '\r', in.size) + 2;
+
+    args_reserve(args, count);
+    for (uint32_t i = 0; i < count; i++) {
+        size_t size = 0;
+        for (at++; *at != '\r'; at++) {
+            size = 10 * size + (size_t)(*at - '0');
+        }
+        args->items[i] = (struct bytes){at + 2, size};
+        at += 2 + size + 2;
+    }
+    args->count = count;
+}
+
 static enum resp_result parse_array(struct resp_parser *parser, const struct resp_limits *limits,
                                     struct bytes in, struct resp_args *args, size_t *used)
 {
@@ -337,10 +355,7 @@ static enum resp_result parse_array(struct resp_parser *parser, const struct res
     args_clear(args);
     enum resp_result result = scan_array(parser, limits, in, first_scan, args);
     if (result == RESP_REQUEST && !first_scan) {
-        args_reserve(args, (uint32_t)parser->args_count);
-        resp_parser_init(parser);
-        result = scan_array(parser, limits, in, true, args);
-        ASSERT(result != RESP_MORE); /* An error is possible if a limit was lowered. */
+        collect_scanned(in, (uint32_t)parser->args_count, args);
     }
     if (result == RESP_REQUEST) {
         ASSERT(parser->at <= in.size);
@@ -362,6 +377,14 @@ enum resp_result resp_parse(struct resp_parser *parser, const struct resp_limits
         return parse_array(parser, limits, in, args, used);
     }
     return parse_inline(parser, in, arena, args, used);
+}
+
+void resp_parser_repeat(struct resp_parser *parser, struct bytes request, uint32_t args_count)
+{
+    if (request.data[0] == '*' && args_count > RESP_ARGS_KEEP) {
+        parser->at = request.size;
+        parser->args_count = args_count;
+    }
 }
 
 struct bytes resp_argument_at(struct bytes in, unsigned index)

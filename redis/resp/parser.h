@@ -69,3 +69,6 @@ struct bytes resp_argument_at(struct bytes in, unsigned index);
  * request has ended, and that the parser is reset. */
 MUST_CHECK enum resp_result resp_skip(struct resp_parser *parser, const struct resp_limits *limits,
                                       struct bytes in, struct resp_args *args, size_t *used);
+/* Note that `request`, which resp_parse has just returned with so many arguments, will begin the
+ * next input again. A long request then need not be checked a second time. */
+void resp_parser_repeat(struct resp_parser *parser, struct bytes request, uint32_t args_count);

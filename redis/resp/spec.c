@@ -356,8 +356,11 @@ enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t
 void command_args_pack(struct buf *out, const struct bytes *argv, uint32_t argc)
 {
     for (uint32_t i = 0; i < argc; i++) {
-        buf_put_be32(out, (uint32_t)argv[i].size);
-        buf_put_bytes(out, argv[i]);
+        uint8_t *at = buf_reserve(out, sizeof(uint32_t) + argv[i].size);
+        be32_set(at, (uint32_t)argv[i].size);
+        if (argv[i].size > 0) {
+            memcpy(at + sizeof(uint32_t), argv[i].data, argv[i].size);
+        }
     }
 }
 

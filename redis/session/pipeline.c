@@ -227,7 +227,12 @@ static size_t parse(struct session *session, struct bytes bytes)
             fail(session, clients->args.error);
             return bytes.size;
         }
-        if (result == RESP_MORE || !execute(session, at, size, rest.size - size)) {
+        if (result == RESP_MORE) {
+            return at;
+        }
+        uint32_t args_count = clients->args.count;
+        if (!execute(session, at, size, rest.size - size)) {
+            resp_parser_repeat(parser, (struct bytes){rest.data, size}, args_count);
             return at;
         }
         at += size;

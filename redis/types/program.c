@@ -53,6 +53,12 @@ void program_add_shared(struct buf *program, struct splices *splices, uint8_t da
     buf_put_u8(program, database);
     buf_put_varint(program, argc);
     for (uint32_t i = 0; i < argc; i++) {
+        if (argv[i].size > 0 && argv[i].size < 0x80) { /* There can be millions of these. */
+            uint8_t *at = buf_reserve(program, 1 + argv[i].size);
+            at[0] = (uint8_t)argv[i].size;
+            memcpy(at + 1, argv[i].data, argv[i].size);
+            continue;
+        }
         buf_put_varint(program, argv[i].size);
         if (argv[i].size >= SPLICED_SIZE_MIN && refbuf_contains(share, argv[i])) {
             splices_add(splices, (struct splice){program->size, share, argv[i]});

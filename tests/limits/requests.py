@@ -1,6 +1,7 @@
 """The requests of the campaign of limits. Most are derived from what COMMAND DOCS says about the arguments."""
 
 import functools
+import itertools
 
 from chaos.support.resp import encode, fields
 
@@ -15,6 +16,7 @@ TEXT_TYPES = (b"key", b"string", b"pattern")
 
 # How a list is filled: the number of its words, and their size.
 LISTS = {
+    "fitting": (200_000, 1),  # So many keys can be written with a memory-bytes of 1gb.
     "many": (KEYS_MAX, 1),
     "most": (WORDS_MAX, 1),
     "wide": (KEYS_MAX, 100),
@@ -61,11 +63,17 @@ def words_of(argument, path, target):
     return [token + words] if "multiple_token" in argument.get("flags", []) else [*token, words]
 
 
+def numbers_with(digits, end):
+    """Encode the numbers below `end` that have so many digits."""
+    numbers = range(10 ** (digits - 1) if digits > 1 else 0, min(10**digits, end))
+    return (b"$%d\r\n%%d\r\n" % digits * len(numbers)) % tuple(numbers)
+
+
 @functools.lru_cache(maxsize=1)
 def repeated(item, count, size):
     """Encode `count` copies of the words `item`. Each None becomes the number of its copy, with `size` bytes or more."""
     if item == (None,) and size == 1:
-        return b"".join(b"$%d\r\n%d\r\n" % (len(str(i)), i) for i in range(count))
+        return b"".join(map(numbers_with, range(1, len(str(count)) + 1), itertools.repeat(count)))
     numbers = (b"%0*d" % (size, i) for i in range(count))
     return b"".join(b"$%d\r\n%s\r\n" % (len(word or number), word or number) for number in numbers for word in item)
 

@@ -18,8 +18,14 @@ enum {
 #define ADVICE_COLLECTION_SIZE                                                                     \
     "split it into several keys, or use a linearizable database; nothing was applied"
 
-/* The state of one call of convergent_execute. */
+/* The state of one command. */
 struct merged_run {
+    struct data_host host;
+    struct txn_view *view;
+    struct prng prng;
+    uint64_t seed;
+    unsigned slices_count;
+    struct buf *output;
     const struct edit_input *input;
     struct arena *arena;
     struct edit *edit;
@@ -251,56 +257,84 @@ static void run_merged(struct data_call *call)
 
 /* Return true if the elements that a command has written so far make check_size fail. An edit
  * cannot yield to the event loop, so it must not first build a collection of a million elements. */
-static bool certainly_exceeds_size(struct merged_run *run, const struct options *options,
-                                   uint64_t seed)
+static bool certainly_exceeds_size(struct merged_run *run)
 {
     for (; run->counted_count < run->written.count; run->counted_count++) {
         struct bytes name = run->written.names[run->counted_count];
-        if (map_set(&run->counted, hash_seeded(name, seed), run) == NULL) {
+        if (map_set(&run->counted, hash_seeded(name, run->seed), run) == NULL) {
             run->counted_size += size_of((struct elements_item){.name = name});
         }
     }
-    return run->counted_size > MAX(options->quorum_collection_max_bytes, run->size);
+    return run->counted_size > MAX(run->host.options->quorum_collection_max_bytes, run->size);
+}
+
+/* `run` must stay at its address. */
+static void begin(struct merged_run *run, const struct data_host *host, uint64_t seed)
+{
+    run->host = (struct data_host){.options = host->options,
+                                   .index = host->index,
+                                   .runners = host->runners,
+                                   .type_of = data_type_of,
+                                   .run_merged = run_merged,
+                                   .context = run};
+    run->seed = seed;
+    prng_init(&run->prng, seed);
+    run->view = txn_view_new(&(struct txn_view_options){
+        .now_ms = run->input->now_ms, .hash_seed = seed, .prng = &run->prng});
+}
+
+bool convergent_continue(struct merged_run *run)
+{
+    size_t output_max = run->edit == NULL ? READ_OUTPUT_MAX : VALUE_RECORD_MAX;
+    enum txn_execution state =
+        program_execute(&run->host, run->input->program, run->view, run->output);
+    const char *error = NULL;
+
+    if (state == TXN_EXECUTION_YIELD && certainly_exceeds_size(run)) {
+        error = "ERR the collection would have more bytes than "
+                "quorum-collection-max-bytes; " ADVICE_COLLECTION_SIZE;
+    } else if (run->output->size > output_max ||
+               (state == TXN_EXECUTION_YIELD && ++run->slices_count == SLICES_MAX)) {
+        error = run->has_run ? "ERR the command or its reply is too large for a quorum "
+                               "database; ask for fewer elements; nothing was applied"
+                             : "BUSY too many commands are running; nothing was applied";
+    } else if (state == TXN_EXECUTION_YIELD) {
+        return false;
+    }
+    if (error != NULL) {
+        program_output_abort(run->output, error);
+    }
+    if (run->edit != NULL && (error != NULL || state != TXN_EXECUTION_DONE)) {
+        *run->edit = (struct edit){0};
+    }
+    return true;
 }
 
 void convergent_execute(const struct data_host *host, const struct edit_input *input, uint64_t seed,
                         struct buf *output, struct arena *arena, struct edit *edit)
 {
-    struct merged_run run = {.input = input, .arena = arena, .edit = edit};
-    const struct data_host own = {.options = host->options,
-                                  .index = host->index,
-                                  .runners = host->runners,
-                                  .type_of = data_type_of,
-                                  .run_merged = run_merged,
-                                  .context = &run};
-    size_t output_max = edit == NULL ? READ_OUTPUT_MAX : VALUE_RECORD_MAX;
-    enum txn_execution state = TXN_EXECUTION_YIELD;
-    bool exceeds_size = false;
-    struct prng prng;
+    struct merged_run run = {.input = input, .output = output, .arena = arena, .edit = edit};
 
-    prng_init(&prng, seed);
-    struct txn_view *view = txn_view_new(
-        &(struct txn_view_options){.now_ms = input->now_ms, .hash_seed = seed, .prng = &prng});
-    for (unsigned i = 0; state == TXN_EXECUTION_YIELD && i < SLICES_MAX &&
-                         output->size <= output_max && !exceeds_size;
-         i++) {
-        state = program_execute(&own, input->program, view, output);
-        exceeds_size =
-            state == TXN_EXECUTION_YIELD && certainly_exceeds_size(&run, host->options, seed);
+    begin(&run, host, seed);
+    while (!convergent_continue(&run)) {
     }
-    txn_view_free(view);
+    txn_view_free(run.view);
     map_release(&run.counted);
-    if (exceeds_size) {
-        program_output_abort(output, "ERR the collection would have more bytes than "
-                                     "quorum-collection-max-bytes; " ADVICE_COLLECTION_SIZE);
-    } else if (output->size > output_max || state == TXN_EXECUTION_YIELD) {
-        state = TXN_EXECUTION_ABORT;
-        program_output_abort(
-            output, run.has_run ? "ERR the command or its reply is too large for a quorum "
-                                  "database; ask for fewer elements; nothing was applied"
-                                : "BUSY too many commands are running; nothing was applied");
-    }
-    if (edit != NULL && state != TXN_EXECUTION_DONE) {
-        *edit = (struct edit){0};
-    }
+}
+
+struct merged_run *convergent_begin_read(const struct data_host *host,
+                                         const struct edit_input *input, uint64_t seed,
+                                         struct buf *output)
+{
+    struct merged_run *run = mem_alloc(sizeof(*run));
+
+    *run = (struct merged_run){.input = input, .output = output};
+    begin(run, host, seed);
+    return run;
+}
+
+void convergent_end_read(struct merged_run *run)
+{
+    txn_view_free(run->view);
+    mem_free(run);
 }

@@ -28,3 +28,12 @@ enum {
  * malformed. */
 void convergent_execute(const struct data_host *host, const struct edit_input *input, uint64_t seed,
                         struct buf *output, struct arena *arena, struct edit *edit);
+
+/* Begin such a read, to run it in slices. `input` and `output` are borrowed until its end. */
+struct merged_run *convergent_begin_read(const struct data_host *host,
+                                         const struct edit_input *input, uint64_t seed,
+                                         struct buf *output);
+/* Run one time slice. Return true once the output is complete. */
+bool convergent_continue(struct merged_run *run);
+/* Free a read, whether or not it is complete. */
+void convergent_end_read(struct merged_run *run);

@@ -305,6 +305,19 @@ TEST(a_long_list_of_keys_is_read_in_slices)
 }
 END_TEST
 
+TEST(a_read_of_many_members_in_a_quorum_database_runs_in_slices)
+{
+    enum { COUNT = 400000 };
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
+
+    send_numbers(fake, 1, "SMISMEMBER", 1 + COUNT, COUNT);
+    ck_assert_uint_eq(fake->of[1].out.size, 0);
+    ck_assert_uint_ge(run_steps(fake), 1);
+    ck_assert_uint_eq(fake->of[1].out.size, strlen("*400000\r\n") + COUNT * strlen(":0\r\n"));
+    fake_free(fake);
+}
+END_TEST
+
 /* Return a node on which the user `app` of client 2 has queued two writes. */
 static struct fake *fake_with_queue(void)
 {
@@ -523,7 +536,8 @@ TEST(the_lines_of_a_monitored_script_are_produced_in_slices)
 }
 END_TEST
 
-UNIT_MAIN(many_subscriptions_are_changed_in_slices, too_many_keys_are_refused_before_all_are_read,
+UNIT_MAIN(a_read_of_many_members_in_a_quorum_database_runs_in_slices,
+          many_subscriptions_are_changed_in_slices, too_many_keys_are_refused_before_all_are_read,
           keys_that_exceed_the_budget_are_refused_before_they_are_copied,
           a_long_list_of_keys_is_read_in_slices, exec_checks_its_queue_in_slices,
           exec_checks_its_queue_again_if_the_user_changes_between_slices,

@@ -312,7 +312,41 @@ TEST(an_announced_length_allocates_nothing)
 }
 END_TEST
 
-UNIT_MAIN(the_result_is_the_same_for_every_split, the_result_is_the_same_byte_by_byte,
+TEST(a_long_request_that_is_repeated_has_the_same_arguments)
+{
+    enum { COUNT = 2000 };
+    const struct resp_limits limits = {
+        .authenticated = true, .bulk_max = 100, .request_max = 1 << 20};
+    struct resp_parser parser;
+    struct resp_args args;
+    struct buf in;
+    size_t size = 0;
+
+    resp_parser_init(&parser);
+    resp_args_init(&args);
+    buf_init(&in, SIZE_MAX);
+    buf_printf(&in, "*%d\r\n", COUNT);
+    for (int i = 0; i < COUNT; i++) {
+        buf_printf(&in, "$%d\r\n%.*s\r\n", i % 12, i % 12, "\r\n$1\r\n*45678");
+    }
+    for (int round = 0; round < 2; round++) {
+        ck_assert_int_eq(resp_parse(&parser, &limits, buf_bytes(&in), NULL, &args, &size),
+                         RESP_REQUEST);
+        ck_assert_uint_eq(size, in.size);
+        ck_assert_uint_eq(args.count, COUNT);
+        for (size_t i = 0; i < COUNT; i++) {
+            ck_assert(bytes_equal(args.items[i],
+                                  (struct bytes){(const uint8_t *)"\r\n$1\r\n*45678", i % 12}));
+        }
+        resp_parser_repeat(&parser, buf_bytes(&in), args.count);
+    }
+    buf_release(&in);
+    resp_args_release(&args);
+}
+END_TEST
+
+UNIT_MAIN(a_long_request_that_is_repeated_has_the_same_arguments,
+          the_result_is_the_same_for_every_split, the_result_is_the_same_byte_by_byte,
           random_input_parses_the_same_for_random_splits, an_inline_request_is_limited_to_64_kb,
           a_length_line_is_limited_to_64_kb, argument_limits_are_lower_before_auth,
           a_whole_request_has_a_limit, an_announced_length_allocates_nothing)
