@@ -144,6 +144,14 @@ static bool expects_pages(const struct invocation *in)
                                                   .key = in->key});
 }
 
+/* Return true if a read of a collection has so many arguments that it needs time slices anyway. */
+static bool is_long_read(const struct invocation *in)
+{
+    enum { ARGUMENTS_MAX = 64 * 1024 };
+
+    return in->argc > ARGUMENTS_MAX && has_default_options(in) && has_transaction_quorums(in);
+}
+
 /* Return true if a transaction gives a write just what it asks for. A transaction always syncs,
  * uses the cluster's R and W, and leaves no version for the guarantees of a session. */
 static bool has_transaction_options(const struct invocation *in)
@@ -186,7 +194,8 @@ void path_choose(struct invocation *in)
         in->order = ORDER_NONE;
         return;
     }
-    if (joins_stream(in) || (in->path == PATH_COLLECTION_READ && expects_pages(in))) {
+    if (joins_stream(in) ||
+        (in->path == PATH_COLLECTION_READ && (expects_pages(in) || is_long_read(in)))) {
         in->path = PATH_TRANSACTION;
     }
     if (in->path == PATH_TRANSACTION && path_may_stream(in)) {

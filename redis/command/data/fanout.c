@@ -12,7 +12,7 @@
 
 #include <string.h>
 
-enum { FANOUT_BLOCK_SIZE = 4096 };
+enum { FANOUT_BLOCK_SIZE = 4096, PART_WORK = 128 };
 
 static void on_part(struct call *call, uint32_t part, const struct op_result *result);
 
@@ -90,6 +90,7 @@ static void start_part(struct call *call, uint32_t index)
     } else if (fanout->kind == OP_GET) {
         operation_omit_value(call, &op, fanout->omitted_size_min);
     }
+    clients_charge(call->clients, PART_WORK, 0);
     fanout->in_flight++;
     fanout->fetch_bytes += part->omitted_size;
     operation_start(call, index, &op);
@@ -111,6 +112,24 @@ static bool may_start(const struct call *call)
            (in_flight < FANOUT_CONCURRENCY_MAX && admission_has_spare(call));
 }
 
+/* Cached parts complete within the step that has started them, and would start the next ones. */
+static bool must_pause(const struct call *call)
+{
+    const struct fanout *fanout = call->state;
+
+    return !hold_is_draining(call->clients) &&
+           (outbox_is_full(call->clients) || (fanout->next >= fanout->resumed_at + FANOUT_SLICE &&
+                                              clients_event_is_long(call->clients)));
+}
+
+static void resume(struct call *call)
+{
+    struct fanout *fanout = call->state;
+
+    fanout->resumed_at = fanout->next;
+    fanout_pump(call);
+}
+
 void fanout_pump(struct call *call)
 {
     struct fanout *fanout = call->state;
@@ -121,11 +140,10 @@ void fanout_pump(struct call *call)
     fanout->pumping = true;
     uint32_t yield_at = fanout->next + FANOUT_SLICE;
     while (fanout->next < fanout->parts_count && may_start(call) && !is_cancelled(call)) {
-        if (fanout->next == yield_at ||
-            (outbox_is_full(call->clients) && !hold_is_draining(call->clients))) {
+        if (fanout->next == yield_at || must_pause(call)) {
             fanout->pumping = false;
             if (fanout->in_flight == 0) { /* Otherwise the next completion resumes the loop. */
-                call_yield(call, fanout_pump);
+                call_yield(call, resume);
             }
             return;
         }
@@ -144,7 +162,7 @@ void fanout_fetch_omitted(struct call *call)
 {
     struct fanout *fanout = call->state;
 
-    fanout->next = fanout->omitted_size_min = 0;
+    fanout->next = fanout->resumed_at = fanout->omitted_size_min = 0;
     fanout_pump(call);
 }
 

@@ -33,6 +33,7 @@ struct fanout {
     struct fanout_part *parts;
     uint32_t parts_count, in_flight;
     uint32_t next;                  /* The index of the next part to start. */
+    uint32_t resumed_at;            /* Its value when the call last woke from a yield. */
     uint32_t timeouts;              /* The number of parts that timed out. */
     enum op_kind kind;              /* The operation of every part. */
     uint32_t omitted_size_min;      /* OP_GET: see operation_omit_value. */

@@ -136,6 +136,25 @@ TEST(a_command_of_many_keys_yields)
 }
 END_TEST
 
+TEST(a_command_whose_parts_all_complete_in_one_step_yields)
+{
+    enum { COUNT = 20000 };
+    struct fake *fake = fake_ready_quorum(LISTENER_STANDALONE);
+
+    fake->later = true;
+    ck_assert_str_eq(ask_repeated(fake, 1, "EXISTS", " k", COUNT, ""), "");
+    fake_answer_all(fake);
+    ck_assert_uint_lt(fake->started, COUNT / 2);
+    for (unsigned turn = 0; turn < 3; turn++) {
+        fake->now.ns++;
+        timers_run(fake->clients->timers, fake->now);
+        fake_answer_all(fake);
+    }
+    ck_assert_str_eq(fake_read(fake, 1), ":0\r\n");
+    fake_free(fake);
+}
+END_TEST
+
 TEST(monitor_truncates_a_long_command)
 {
     static char value[2 * 1024 * 1024 + 3];
@@ -536,7 +555,8 @@ TEST(the_lines_of_a_monitored_script_are_produced_in_slices)
 }
 END_TEST
 
-UNIT_MAIN(a_read_of_many_members_in_a_quorum_database_runs_in_slices,
+UNIT_MAIN(a_command_whose_parts_all_complete_in_one_step_yields,
+          a_read_of_many_members_in_a_quorum_database_runs_in_slices,
           many_subscriptions_are_changed_in_slices, too_many_keys_are_refused_before_all_are_read,
           keys_that_exceed_the_budget_are_refused_before_they_are_copied,
           a_long_list_of_keys_is_read_in_slices, exec_checks_its_queue_in_slices,
