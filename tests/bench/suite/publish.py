@@ -6,8 +6,8 @@ The text between `<!-- bench:NAME -->` and `<!-- /bench -->` in a page belongs t
 import re
 
 from chaos.support.checks import check
-from tests.bench.suite import plots, results, routine, sizing, tables, zones
-from tests.bench.suite.sections import MOVES, README_SECTIONS, STORED_SIZES
+from tests.bench.suite import plots, results, routine, sizing, tables
+from tests.bench.suite.sections import KVROCKS, MOVES, README_SECTIONS, STORED_SIZES
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3
@@ -51,7 +51,7 @@ def generated_files(runs):
         blocks |= {"moves": routine.moves(runs[MOVES]), "routine": routine.others(runs[MOVES])}
     files[page] = fill(page, blocks)
     if all(name in runs for name in README_SECTIONS):
-        files[readme] = fill(readme, {"summary": tables.summary(runs, routine.summary(runs[MOVES]))})
+        files[readme] = fill(readme, {"summary": tables.summary(runs)})
     return files
 
 
@@ -67,7 +67,7 @@ def publish(runs):
         check(
             name != "zones" or not run.rows[0]["has_real_syncs"], "the section zones must be measured without --volumes"
         )
-        check(name != "zones" or zones.ETCD in run.distinct("system"), "the README needs etcd in the section zones")
+        check(name != "cache" or KVROCKS in run.distinct("system"), "the README needs Kvrocks in the section cache")
     merged = {**results.read(PUBLISHED), **runs}
     check(merged, "there are no results: run ./dev bench first")
     files = generated_files(merged)

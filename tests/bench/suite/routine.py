@@ -102,16 +102,3 @@ def others(run):
         ["Operation", "Each GB is", "GB measured", "MB/s", "CPU seconds per GB", "Core hours for 1 TB", "For 10 TB"],
         rows,
     )
-
-
-def summary(run):
-    """Return the README's sentence on the time of a move."""
-
-    def seconds(system, workload):
-        return number(1000 / figures(run, system, workload)["mb_per_s"])
-
-    return (
-        f"A node that joins [gets a GB](docs/operating/sizing.md#moves) in {seconds(RINGFORT, 'join')} seconds, "
-        f"or in {seconds(RINGFORT, 'join' + WITH_CLIENTS)} beside clients. "
-        f"Copying a GB with `cp` takes {seconds(COPY, 'copy')} on the same disk."
-    )

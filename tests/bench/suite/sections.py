@@ -325,5 +325,5 @@ SECTIONS = {
     for section in (default, sequential, commands, scans, apps, cache, latency, interference, nodes, zones, types, keys)
 }
 MOVES = "moves"  # A further section of the published results, which `./dev bench --moves` measures.
-README_SECTIONS = ("zones", "default", MOVES)
+README_SECTIONS = ("cache",)
 TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")

@@ -1,5 +1,7 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
+import statistics
+
 from tests.bench.suite import emulation, interference, scaling, stored, zones
 from tests.bench.suite.sections import (
     ABSENT,
@@ -11,7 +13,6 @@ from tests.bench.suite.sections import (
     KVROCKS,
     LARGE_CONNECTIONS,
     LARGE_SIZE,
-    README_SECTIONS,
     REDIS,
     RINGFORT,
     SCANS,
@@ -39,12 +40,6 @@ LABELS = {
     REDIS: "redis-server {version}: one node, `appendfsync always`",
     "valkey-server": "Valkey {version}: one node, `appendfsync always`",
     KVROCKS: "Kvrocks {version}: synced, two asynchronous replicas",
-}
-SHORT_LABELS = {
-    RINGFORT: "**Ringfort**, three nodes",
-    REDIS: "Redis {version}, one node",
-    "valkey-server": "Valkey {version}, one node",
-    KVROCKS: "Kvrocks {version}, three nodes",
 }
 ZONED_LABELS = {RINGFORT: "**Ringfort**", zones.ETCD: "etcd {version}", zones.VALKEY: "Valkey {version} with `{wait}`"}
 
@@ -174,31 +169,40 @@ def spread(name, run):
     )
 
 
-def summary(runs, moves):
-    """Return the README's part on speed: latency beside systems of equal durability, CPU time beside the others, and
-    the paragraph `moves`."""
-    zoned, local = runs["zones"], runs["default"]
-    # Unlike WAITAOF, WAIT does not promise that a replica has synced.
-    equals = [system for system in zoned_systems(zoned) if not zoned.row(system).get("wait", "").startswith("WAIT ")]
-    costs = [
-        [
-            SHORT_LABELS[system].format(**local.row(system)),
-            *[number(local.median(system, workload)) for workload in ("GET -P 1", "SET -P 1", "SET -P 16")],
-        ]
-        for system in local.distinct("system")
+def compared(run, case, figure, words):
+    """Return the cells of Ringfort and Kvrocks for one figure. A cell is bold only if each of its rounds is better than
+    each round of the other system. `words` formats a median."""
+    own, other = (run.values(system, *case, figure) for system in (RINGFORT, KVROCKS))
+    sign = 1 if figure == "rate" else -1
+    return [
+        ("**{}**" if all(sign * (a - b) > 0 for a in first for b in second) else "{}").format(
+            words(statistics.median(first))
+        )
+        for first, second in ((own, other), (other, own))
+    ]
+
+
+def summary(runs):
+    """Return the README's part on speed: throughput and latency beside Kvrocks, with cached and with uncached data."""
+    run = runs["cache"]
+    cases = {
+        "`GET`, cached": ("GET -P 1", None),
+        "`SET`, cached": ("SET -P 1", None),
+        "`GET`, from disk": ("GET" + COLD, VALUE_SIZE),
+        "`SET`, from disk": ("SET" + COLD, VALUE_SIZE),
+    }
+    rows = [
+        [label, *compared(run, case, "rate", lambda rate: number(round(rate, -2))), *compared(run, case, "p99", number)]
+        for label, case in cases.items()
     ]
     return "\n\n".join(
         [
-            "Latency is how long one client waits, and CPU time is what a request costs all servers together. Less is better.",
-            "These systems sync a write on two of three nodes before they reply. "
-            f"Round trips ({emulation.ROUND_TRIP_US / 1000:g} ms) and syncs ({emulation.SYNC_US / 1000:g} ms) are emulated."
-            + (" Valkey's reads ask no other node." if zones.VALKEY in equals else ""),
-            by_peer(zoned, "Median latency, ms", equals, "p50"),
-            f"In the next table, with {CONNECTIONS} clients, the other systems wait for only one disk. "
-            f"Ringfort's write buffer is reduced to {write_buffers(local)}, so that compaction counts.",
-            table(["CPU time, µs", "`GET`", "`SET`", "Pipelined `SET`"], costs),
-            moves,
-            f"{origin([runs[name] for name in README_SECTIONS])} [Benchmarks](docs/benchmarks.md) has the settings, larger clusters and data beyond memory.",
+            f"Three nodes serve {CONNECTIONS} clients, with values of {VALUE_SIZE} bytes. "
+            f"Kvrocks {run.row(KVROCKS)['version']} has two replicas, but waits for only one disk. "
+            "Bold marks a lead in every round.",
+            table(["Request", "Ringfort, per second", "Kvrocks", "Ringfort, p99 in ms", "Kvrocks"], rows),
+            f"{origin([run])} The rows from disk use reduced caches and buffers. "
+            "[Benchmarks](docs/benchmarks.md) has the method, and Redis and Valkey, which are several times as fast.",
         ]
     )
 
