@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-TOOLS = ("sh", "awk", "dirname", "cat", "cmp", "mkdir", "ninja", "cc", "c++", "pkg-config", "redis-cli")
+TOOLS = ("sh", "awk", "dirname", "cat", "cmp", "mkdir", "ninja", "cc", "c++", "pkg-config", "redis-cli", "pkill")
 ABSENT = {"no-command": "no-command", "no-header": "no/header.h", "no-module": "no-module.pc", "no-file": "/no/file"}
 
 
