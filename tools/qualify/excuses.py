@@ -1,14 +1,13 @@
 """Lists what the checkers let pass, as the page docs/internals/excuses.md: `python3 -m tools.qualify.excuses`.
 
-A checker marks each of its excuses with a comment that begins with `Excuse:`. Three checkers are driven by a table
+A checker marks each of its excuses with a comment that begins with `Excuse:`. Two checkers are driven by a table
 instead, which is read here as it is. The list thus has no text of its own that could become outdated.
+
+The accepted differences from Redis are no excuses: the manual documents each as the behaviour of the product.
 """
 
-import collections
 import pathlib
 import re
-
-from tests.compat.differential import accepted
 
 FOLDERS = ("chaos", "model", "tests")
 MARKER = "Excuse: "
@@ -59,19 +58,6 @@ def simulator_rows(path):
     return table(["Excuse", "Cause", "What the manual says"], rows)
 
 
-def accepted_differences(path):
-    """Group the commands by the reason for which their replies may differ, or are not compared."""
-    commands = collections.defaultdict(list)
-    for line in accepted.read(path):
-        if line.how == "alone":  # Such a command is compared too, on a connection of its own.
-            continue
-        reason = line.reason if line.is_sent() else f"Not sent at random. {line.reason}"
-        commands[", ".join(line.servers) or "All", reason].append(f"`{line.command}`")
-    return table(
-        ["Commands", "Servers", "Reason"], [[", ".join(dict.fromkeys(names)), *key] for key, names in commands.items()]
-    )
-
-
 def skipped_tests(path):
     """Each paragraph of the file has a reason as a comment, and then the names of tests."""
     rows = []
@@ -88,7 +74,6 @@ def skipped_tests(path):
 # The title, the file, and the function that reads it.
 TABLES = [
     ("The simulator's table", "tests/sim/check/excuses.c", simulator_rows),
-    ("Differences from Redis and Valkey", "tests/compat/differential/accepted.txt", accepted_differences),
     ("Skipped tests of Redis's suite", "tests/compat/redis_suite/skipped.txt", skipped_tests),
 ]
 

@@ -37,7 +37,7 @@ STAND_INS = [
     )
     for step in STEPS
 ]
-SIMULATOR, ACCEPTED, SKIPPED = (name for _, name, _ in excuses.TABLES)
+SIMULATOR, SKIPPED = (name for _, name, _ in excuses.TABLES)
 CHECKERS = {
     SIMULATOR: """#define PAGE "errors.md"
     /* Another comment. */
@@ -47,7 +47,6 @@ CHECKERS = {
         {"start", ANOMALY_ERROR, NULL, PAGE, "It may "
                                              "refuse."},
 """,
-    ACCEPTED: "SPOP | not sent | It is random.\n\n[Valkey]\n> types.md: Any order.\nKEYS | any order | By slot.\n",
     SKIPPED: "# The header.\n\n# There is no\n# SWAPDB.\nfirst\n!second\n",
     "tests/check.c": "/* Another comment. */\n/* Excuse: A read may\n * be stale. */\n",
     "model/check.py": "# Another comment.\n# Excuse: A key may\n# expire.\n# Excuse: a | b\npass\n# Another comment.\n",
@@ -287,8 +286,6 @@ class QualifyTest(unittest.TestCase):
             "| `model/check.py` | A key may expire. |",
             "| `model/check.py` | a \\| b |",
             '| `start` | The node starts. | [errors](../errors.md): "It may refuse." |',
-            "| `SPOP` | All | Not sent at random. It is random. |",
-            "| `KEYS` | Valkey | By slot. |",
             "| 2 | There is no SWAPDB. |",
         ):
             self.assertIn(row, listed)
