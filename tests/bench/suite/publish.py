@@ -7,7 +7,7 @@ import re
 
 from chaos.support.checks import check
 from tests.bench.suite import plots, results, routine, sizing, tables
-from tests.bench.suite.sections import KVROCKS, MOVES, README_SECTIONS, STORED_SIZES
+from tests.bench.suite.sections import BASELINE, KVROCKS, MOVES, README_SECTIONS, STORED_SIZES
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3
@@ -30,7 +30,8 @@ def fill(path, blocks):
 
 
 def generated_files(runs):
-    """Return {path: text} for every file that shows figures of `runs`."""
+    """Return {path: text} for every file that shows figures of `runs`. The manual shows no other version."""
+    runs = {name: run.without(BASELINE) for name, run in runs.items()}
     files = {results.ROOT / "docs/images" / name: text for name, text in plots.all_plots(runs).items()}
     page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
     common = tables.common_conditions([run for name, run in runs.items() if name not in SELF_CONTAINED])

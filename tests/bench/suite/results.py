@@ -35,6 +35,10 @@ class Run:
         """Return the values of a field of the rows, in their order, without repetitions or None."""
         return list(dict.fromkeys(row[field] for row in self.rows if row[field] is not None))
 
+    def without(self, system):
+        """Return the same run without the rows of one system."""
+        return Run({**self.conditions, "rows": [row for row in self.rows if row["system"] != system]})
+
     def row(self, system, workload=None, x=None):
         """Return the first row that matches. Without `workload`, any row of `system` matches."""
         return next(
