@@ -428,6 +428,16 @@ void keyspace_note_small_request(struct keyspace *keyspace)
     throttle_on_small_request(&keyspace->env);
 }
 
+void keyspace_set_store_behind(struct keyspace *keyspace, bool is_behind)
+{
+    store_lag_set(&keyspace->env, is_behind);
+}
+
+bool keyspace_awaits_compaction(const struct keyspace *keyspace)
+{
+    return store_lag_is_lasting(&keyspace->env);
+}
+
 void keyspace_set_write_stall(struct keyspace *keyspace, enum write_stall write_stall)
 {
     write_stall_set(&keyspace->env, write_stall);

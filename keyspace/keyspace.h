@@ -104,6 +104,10 @@ void keyspace_on_options_changed(struct keyspace *keyspace, struct now now,
 void keyspace_note_small_request(struct keyspace *keyspace);
 /* Record whether the storage engine currently delays or stops writes. */
 void keyspace_set_write_stall(struct keyspace *keyspace, enum write_stall write_stall);
+/* Record whether compaction is so far behind that transfers must wait. */
+void keyspace_set_store_behind(struct keyspace *keyspace, bool is_behind);
+/* Return true if that has been so for several seconds. */
+bool keyspace_awaits_compaction(const struct keyspace *keyspace);
 /* Record how many bytes of closed commits wait to be written to the store. */
 void keyspace_set_unwritten(struct keyspace *keyspace, uint64_t bytes);
 /* Record the free space of this node's disk in bytes, for eviction; UINT64_MAX: it is unknown. */

@@ -26,7 +26,6 @@ enum {
     BATCH_KEEP_SIZE = 4 << 20, /* A larger batch is recreated to free its memory. */
     SCAN_ENTRIES_FIRST = 32,
     SNAPSHOTS_COUNT = STORAGE_SNAPSHOTS_MAX + STORAGE_FILL_SNAPSHOTS_MAX,
-    LOAD_LEVEL0_FILES_MAX = 16, /* Half of the number at which RocksDB delays all writes. */
     FILL_PERIOD = 32, /* One disk read in so many fills the block cache, to restore indexes. */
 };
 
@@ -56,6 +55,7 @@ struct rocks {
     struct rocks_manifest_mark mark;
     atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
     atomic_bool is_stopped_by_corruption;
+    atomic_bool is_behind; /* The latest result of check_behind. */
 };
 
 static struct rocks *rocks_of(struct storage *storage)
@@ -633,6 +633,38 @@ static uint64_t level0_files(struct rocks *rocks)
     return (uint64_t)files;
 }
 
+/* Return true if compaction is half way to a write stall. The other half is for the writes of
+ * clients, and for the files that are under way. A corrupt file turns compaction off, and with it
+ * the limits of RocksDB; `stats` has the limit that applies then. */
+static bool check_behind(struct rocks *rocks)
+{
+    const struct rocks_db *db = &rocks->db;
+
+    if (db->has_corrupt_file) {
+        rocks->is_behind = level0_files(rocks) >= db->options.files_open_max / 4;
+    } else {
+        rocks->is_behind =
+            level0_files(rocks) >= ROCKS_LEVEL0_DELAY_FILES / 2 ||
+            property(rocks, STORAGE_DATA, "rocksdb.estimate-pending-compaction-bytes") >=
+                rocks_db_debt_delay_bytes(db->options.disk_bytes) / 2;
+    }
+    return rocks->is_behind;
+}
+
+void rocks_check_behind(struct storage *storage)
+{
+    struct rocks *rocks = rocks_of(storage);
+
+    pthread_rwlock_rdlock(&rocks->db_lock);
+    (void)check_behind(rocks);
+    pthread_rwlock_unlock(&rocks->db_lock);
+}
+
+bool rocks_is_behind(struct storage *storage)
+{
+    return rocks_of(storage)->is_behind;
+}
+
 /* A file lands in level 0 if every other level has a file that spans its range. */
 static enum err load(struct storage *storage, const struct storage_load *part, bool *is_behind)
 {
@@ -650,7 +682,7 @@ static enum err load(struct storage *storage, const struct storage_load *part, b
     bool has_ingested;
     char *status = rocks_load_add(&rocks->loads[part->number], &rocks->db, part, &has_ingested);
     bool has_failed = status == NULL && has_ingested && !mark_manifest(rocks);
-    *is_behind = level0_files(rocks) >= LOAD_LEVEL0_FILES_MAX;
+    *is_behind = check_behind(rocks);
     pthread_rwlock_unlock(&rocks->db_lock);
     if (status == NULL) {
         return has_failed ? ERR_IO : OK;

@@ -71,6 +71,11 @@ const char *rocks_zero_fill_obstacle(struct storage *storage);
 /* Return true if the store has outgrown the filters that its files hold, and needs rocks_reopen.
  * That would end its snapshots, so the limits are doubled while it has any. */
 bool rocks_needs_reopen(struct storage *storage);
+/* Find out whether compaction is so far behind that transfers must wait. Each load does that too.
+ * Any thread may call this, and it may wait for the disk. */
+void rocks_check_behind(struct storage *storage);
+/* Return the latest result of that check, without waiting. */
+bool rocks_is_behind(struct storage *storage);
 /* Sync the store, and reopen it with its filters in the block cache. Reads, writes and syncs of
  * other threads wait meanwhile, except that reads from memory miss. Nothing else may use the store.
  * The WAL is replayed, so flush first.

@@ -438,7 +438,7 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
      * eight files. */
     rocksdb_options_set_max_bytes_for_level_base(options, 12 * write_buffer_bytes);
     rocksdb_options_set_level0_file_num_compaction_trigger(options, 8);
-    rocksdb_options_set_level0_slowdown_writes_trigger(options, 32);
+    rocksdb_options_set_level0_slowdown_writes_trigger(options, ROCKS_LEVEL0_DELAY_FILES);
     rocksdb_options_set_level0_stop_writes_trigger(options, 48);
     rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
     return options;
@@ -469,13 +469,17 @@ static rocksdb_options_t *complete_table_options(rocksdb_options_t *base, bool p
  * defaults of 64 and 256 GB suit a disk of up to 256 GB. On a larger one, the estimate can pass
  * them although compaction keeps up: when a part of the last level is deleted, the target sizes of
  * the other levels shrink, and the debt grows by about the deleted size. */
+uint64_t rocks_db_debt_delay_bytes(uint64_t disk_bytes)
+{
+    return MAX(disk_bytes / 4, (uint64_t)64 << 30);
+}
+
 static void set_debt_limits(rocksdb_options_t *options, uint64_t disk_bytes)
 {
-    uint64_t hard =
-        MAX(disk_bytes, (uint64_t)rocksdb_options_get_hard_pending_compaction_bytes_limit(options));
+    uint64_t soft = rocks_db_debt_delay_bytes(disk_bytes);
 
-    rocksdb_options_set_soft_pending_compaction_bytes_limit(options, hard / 4);
-    rocksdb_options_set_hard_pending_compaction_bytes_limit(options, hard);
+    rocksdb_options_set_soft_pending_compaction_bytes_limit(options, soft);
+    rocksdb_options_set_hard_pending_compaction_bytes_limit(options, 4 * soft);
 }
 
 /* These options have no effect before rocks_blobs_configure. With RocksDB's default cutoff, every

@@ -13,6 +13,9 @@ struct rocksdb_options_t;
 /* rocks_filters.h describes these states. */
 enum rocks_filters { ROCKS_FILTERS_HELD, ROCKS_FILTERS_REWRITING, ROCKS_FILTERS_CACHED };
 
+/* From so many files in level 0 on, RocksDB delays all writes. */
+enum { ROCKS_LEVEL0_DELAY_FILES = 32 };
+
 struct rocks_db {
     struct rocks_options options; /* For reopening. Its directory is NULL. */
     char directory[PATH_MAX];
@@ -44,3 +47,5 @@ int rocks_db_peek_meta(const char *directory, struct bytes name);
 void rocks_db_set_file_options(const struct rocks_db *db, struct rocksdb_options_t *options);
 /* Wait for background work to stop, then close the database and free its handles. */
 void rocks_db_close(struct rocks_db *db);
+/* Return the compaction debt from which RocksDB delays all writes, on a disk of `disk_bytes`. */
+uint64_t rocks_db_debt_delay_bytes(uint64_t disk_bytes);

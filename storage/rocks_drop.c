@@ -5,7 +5,11 @@
 
 #include "storage/rocks_property.h"
 
-enum { PAYLOADS_OFFSET = STORAGE_PAYLOAD_BIT << 8 };
+enum {
+    PAYLOADS_OFFSET = STORAGE_PAYLOAD_BIT << 8,
+    SMALL_BYTES_MAX = 16 << 20, /* Bounds the batch that deletes a small range. */
+    SKIPPED_KEYS_MAX = 4096,    /* A range with so many deletions in a row is not small. */
+};
 
 void rocks_drops_init(struct rocks_drops *drops)
 {
@@ -17,6 +21,7 @@ void rocks_drops_release(struct rocks_drops *drops)
 {
     pthread_mutex_destroy(&drops->mutex);
     mem_free(drops->ranges);
+    mem_free(drops->small);
 }
 
 /* -- The list of ranges. The caller holds the mutex. */
@@ -46,6 +51,22 @@ static void list_last(struct rocks_drops *drops, struct rocks_dropped range)
     }
     drops->ranges = mem_resize(drops->ranges, (drops->count + 1) * sizeof(range));
     drops->ranges[drops->count++] = range;
+}
+
+static void list_small(struct rocks_drops *drops, struct rocks_dropped range)
+{
+    drops->small = mem_resize(drops->small, (drops->small_count + 1) * sizeof(range));
+    drops->small[drops->small_count++] = range;
+}
+
+/* Make the small ranges due for their compaction. */
+static void list_all_small(struct rocks_drops *drops, uint64_t sequence)
+{
+    for (size_t i = 0; i < drops->small_count; i++) {
+        drops->small[i].sequence = sequence;
+        list_last(drops, drops->small[i]);
+    }
+    drops->small_count = drops->small_bytes = 0;
 }
 
 /* -- Deleting. */
@@ -109,6 +130,101 @@ static char *delete_range(struct rocks_drops *drops, const struct rocks_db *db,
     return status;
 }
 
+/* The deletions of single keys that a drop has collected. */
+struct small_drop {
+    rocksdb_writebatch_t *batch;
+    uint64_t cost_left;
+    uint64_t bytes[2]; /* Of the records, and of the separate payloads. */
+};
+
+/* Add the keys of `range` to `small`. Return false if they are too many, or not all readable. Those
+ * under a range deletion count, because a restart may have lost track of its compaction. */
+static bool collect_keys(const struct rocks_db *db, struct rocks_dropped range,
+                         struct small_drop *small)
+{
+    rocksdb_column_family_handle_t *data = db->families[STORAGE_DATA];
+    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+    bool are_payloads = range.first >= PAYLOADS_OFFSET;
+    char from[2], to[2], *status = NULL;
+
+    be16_set((uint8_t *)from, range.first);
+    be16_set((uint8_t *)to, range.end);
+    rocksdb_readoptions_set_total_order_seek(options, 1);
+    rocksdb_readoptions_set_fill_cache(options, 0);
+    rocksdb_readoptions_set_ignore_range_deletions(options, 1);
+    rocksdb_readoptions_set_max_skippable_internal_keys(options, SKIPPED_KEYS_MAX);
+    rocksdb_readoptions_set_iterate_upper_bound(options, to, 2);
+    rocksdb_iterator_t *iterator = rocksdb_create_iterator_cf(db->handle, options, data);
+    for (rocksdb_iter_seek(iterator, from, 2); rocksdb_iter_valid(iterator);
+         rocksdb_iter_next(iterator)) {
+        size_t key_size, value_size;
+        const char *key = rocksdb_iter_key(iterator, &key_size);
+        (void)rocksdb_iter_value(iterator, &value_size);
+        uint64_t cost = value_size + (are_payloads ? 0 : (uint64_t)STORAGE_KEY_COST);
+        if (cost >= small->cost_left) {
+            break;
+        }
+        small->cost_left -= cost;
+        small->bytes[are_payloads] += key_size + value_size;
+        rocksdb_writebatch_delete_cf(small->batch, data, key, key_size);
+    }
+    rocksdb_iter_get_error(iterator, &status);
+    bool is_complete = !rocksdb_iter_valid(iterator) && status == NULL;
+    rocksdb_free(status);
+    rocksdb_iter_destroy(iterator);
+    rocksdb_readoptions_destroy(options);
+    return is_complete;
+}
+
+static struct rocks_dropped range_of(const struct storage_drop *drop, uint32_t offset)
+{
+    return (struct rocks_dropped){.first = (uint16_t)(drop->first_slot + offset),
+                                  .end = (uint16_t)(drop->end_slot + offset)};
+}
+
+static char *write_small(struct rocks_drops *drops, const struct rocks_db *db,
+                         const struct storage_drop *drop, const struct small_drop *small)
+{
+    rocksdb_writeoptions_t *options = rocksdb_writeoptions_create();
+    char *status = NULL;
+
+    rocksdb_write(db->handle, options, small->batch, &status);
+    rocksdb_writeoptions_destroy(options);
+    if (status != NULL) {
+        return status;
+    }
+    uint64_t sequence = rocksdb_get_latest_sequence_number(db->handle);
+    pthread_mutex_lock(&drops->mutex);
+    for (uint32_t i = 0; i < ARRAY_COUNT(small->bytes); i++) {
+        if (small->bytes[i] > 0) {
+            list_small(drops, range_of(drop, i * PAYLOADS_OFFSET));
+            drops->small_bytes += small->bytes[i];
+        }
+    }
+    if (drops->small_bytes >= db->write_buffer_bytes) {
+        list_all_small(drops, sequence);
+    }
+    pthread_mutex_unlock(&drops->mutex);
+    return NULL;
+}
+
+/* Delete the keys one by one, and set `status`. Return false, and do nothing, unless they are few.
+ */
+static bool delete_if_small(struct rocks_drops *drops, const struct rocks_db *db,
+                            const struct storage_drop *drop, char **status)
+{
+    struct small_drop small = {.batch = rocksdb_writebatch_create(),
+                               .cost_left = MIN(drop->small_bytes, (uint64_t)SMALL_BYTES_MAX)};
+    bool is_small = collect_keys(db, range_of(drop, 0), &small) &&
+                    collect_keys(db, range_of(drop, PAYLOADS_OFFSET), &small);
+
+    if (is_small && rocksdb_writebatch_count(small.batch) > 0) {
+        *status = write_small(drops, db, drop, &small);
+    }
+    rocksdb_writebatch_destroy(small.batch);
+    return is_small;
+}
+
 char *rocks_drops_delete(struct rocks_drops *drops, const struct rocks_db *db,
                          const struct storage_drop *drop, bool has_snapshot)
 {
@@ -116,11 +232,13 @@ char *rocks_drops_delete(struct rocks_drops *drops, const struct rocks_db *db,
     uint32_t files_end = MAX(drop->end_slot, drop->files_end_slot);
     char *status = NULL;
 
+    if (drop->small_bytes > 0 && delete_if_small(drops, db, drop, &status)) {
+        return status;
+    }
     for (uint32_t offset = 0; offset <= PAYLOADS_OFFSET && status == NULL;
          offset += PAYLOADS_OFFSET) {
-        const struct rocks_dropped range = {.first = (uint16_t)(drop->first_slot + offset),
-                                            .end = (uint16_t)(drop->end_slot + offset)};
-        status = delete_range(drops, db, range, deletes_files ? (uint16_t)(files_end + offset) : 0);
+        status = delete_range(drops, db, range_of(drop, offset),
+                              deletes_files ? (uint16_t)(files_end + offset) : 0);
     }
     return status;
 }

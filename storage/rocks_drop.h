@@ -10,6 +10,9 @@
  *  3. The compactor (node/io/compactor.h) compacts the range. Until then, every read pays for the
  *     range deletion. A compaction keeps what an older snapshot can read, so it waits for those.
  *
+ * A small range is instead deleted key by key, which slows down no read and needs no flush. Step 3
+ * then only frees space, so it waits until such ranges add up to a write buffer.
+ *
  * The ranges that await step 3 are known only in memory. Any thread may call these functions. */
 #pragma once
 
@@ -28,6 +31,9 @@ struct rocks_drops {
     pthread_mutex_t mutex;        /* Protects the other fields. It is never held during I/O. */
     struct rocks_dropped *ranges; /* The oldest first. No range is listed twice. */
     size_t count;
+    struct rocks_dropped *small; /* The ranges that were deleted key by key, and are not listed. */
+    size_t small_count;
+    uint64_t small_bytes; /* Of their keys and values. */
     bool lacks_space;
 };
 

@@ -60,17 +60,21 @@ static uint64_t sum_of(const struct rocks_db *db, const char *name)
     return sum;
 }
 
-/* Blob files count, because they share the limit on open files with the table files. */
+/* Blob files count, because they share the limit on open files with the table files. Below level 0,
+ * only as many files count as compaction would make of the store's bytes. Fills leave a file for
+ * each partition, however small, but those are cheap to open, and later compactions merge them. */
 static uint64_t count_files(const struct rocks_db *db)
 {
-    uint64_t count = sum_of(db, "rocksdb.num-blob-files");
+    uint64_t compacted = sum_of(db, "rocksdb.live-sst-files-size") / db->write_buffer_bytes;
+    uint64_t count = 0;
 
-    for (int level = 0; level < LEVELS_COUNT; level++) {
+    for (int level = 1; level < LEVELS_COUNT; level++) {
         char name[NAME_SIZE];
         (void)snprintf(name, sizeof(name), "rocksdb.num-files-at-level%d", level);
         count += sum_of(db, name);
     }
-    return count;
+    return MIN(count, compacted) + sum_of(db, "rocksdb.num-files-at-level0") +
+           sum_of(db, "rocksdb.num-blob-files");
 }
 
 static uint64_t usable_part(const struct rocks_db *db, uint64_t limit, unsigned spare_divisor)

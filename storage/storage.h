@@ -94,7 +94,7 @@ struct storage_load {
     bool is_last;
 };
 
-enum { STORAGE_SKIP_SIZE = 3 };
+enum { STORAGE_SKIP_SIZE = 3, STORAGE_KEY_COST = 1024 };
 
 /* The records and separate payloads of STORAGE_DATA in a range of slots. */
 struct storage_drop {
@@ -103,6 +103,9 @@ struct storage_drop {
     /* If this is higher than `end_slot`, later calls will drop the slots up to it. This one may
      * already delete some of their records, and so a file that spans several of those ranges. */
     uint32_t files_end_slot;
+    /* A range below this size, with STORAGE_KEY_COST more for each key, is deleted key by key. That
+     * needs no flush, but its deletions stay in the store even after STORAGE_DROP_CLEAR. */
+    uint64_t small_bytes;
 };
 
 /* The results of storage_drop. */

@@ -111,6 +111,8 @@ void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes)
 
     keyspace_set_disk_free(env->keyspace, env->now, env->shell.disk_free_bytes);
     update_stall(disk, MAX(level, disk->level));
+    keyspace_set_store_behind(env->keyspace,
+                              env->shell.store_is_behind || disk->stall != WRITE_STALL_NONE);
     disk->stops_writes = stops_writes;
     apply_stall(disk);
     if (level == DISK_SPACE_LOW && disk->level == DISK_SPACE_OK &&

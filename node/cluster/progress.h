@@ -29,6 +29,7 @@ struct progress_tracker {
     bool may_have_hints[CONFIGURATION_MEMBERS_MAX]; /* For struct change_facts. */
     /* When each member's incoming transfers should end. 0: it has none; UINT64_MAX: unknown. */
     uint64_t ends_ns[CONFIGURATION_MEMBERS_MAX];
+    bool awaits_compaction[CONFIGURATION_MEMBERS_MAX];
     uint64_t recount_ns;   /* When the partitions that will move here are next counted. */
     uint64_t rechecked_ns; /* When the moves that have not begun were last considered. */
     bool lacks_space;      /* See progress_on_planned. */
@@ -69,8 +70,10 @@ void progress_on_planned(struct progress_tracker *progress, bool lacks_space);
 /* Refresh this node's own reports, and set the dirty flags for any progress. */
 void progress_on_tick(struct progress_tracker *progress);
 
-/* Record a member's estimate of the seconds until its incoming transfers end, or ETA_UNKNOWN. */
-void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_t eta_s);
+/* Record a member's estimate of the seconds until its incoming transfers end, or ETA_UNKNOWN, and
+ * whether they wait for its compaction. */
+void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_t eta_s,
+                     bool awaits_compaction);
 /* Return the estimated seconds until handoff ends: 0 if none is running, or ETA_UNKNOWN. */
 uint32_t progress_eta_s(const struct progress_tracker *progress);
 /* Set the field `move` of all `members`. */

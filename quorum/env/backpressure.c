@@ -2,6 +2,7 @@
  * refused or throttled. */
 #include "quorum/env/backpressure.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/record/convergent.h"
 #include "quorum/record/key.h"
@@ -9,6 +10,7 @@
 
 enum {
     DELAYED_DIVISOR = 16, /* A delayed store admits this fraction of requests_max. */
+    LASTING_LAG_S = 5,
 };
 
 static bool space_suffices(enum disk_space space, bool deletes)
@@ -48,6 +50,20 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
 void write_stall_set(struct env *env, enum write_stall stall)
 {
     env->write_stall = stall;
+}
+
+void store_lag_set(struct env *env, bool is_behind)
+{
+    if (!env->store_is_behind) {
+        env->store_behind_ns = env->now.ns;
+    }
+    env->store_is_behind = is_behind;
+}
+
+bool store_lag_is_lasting(const struct env *env)
+{
+    return env->store_is_behind &&
+           env->now.ns - env->store_behind_ns >= LASTING_LAG_S * NS_PER_SECOND;
 }
 
 bool write_stall_refuses(const struct env *env)

@@ -9,6 +9,11 @@ struct message;
 
 /* Record the write stall state of the local storage engine. */
 void write_stall_set(struct env *env, enum write_stall stall);
+/* Record whether the local store is behind with its compaction. While it is, transfers bring it no
+ * more keys, so that they cause no write stall. */
+void store_lag_set(struct env *env, bool is_behind);
+/* Return true if the store has been behind for several seconds, which is worth reporting. */
+bool store_lag_is_lasting(const struct env *env);
 /* Return true if `member` last reported enough disk space for a value, or with `deletes` for a
  * write that may use disk-reserve. */
 bool disk_space_at(const struct env *env, uint16_t member, bool deletes);

@@ -4,6 +4,7 @@
 
 #include "base/eta.h"
 #include "base/time_units.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/transfer/receiver.h"
 #include "quorum/transfer/transfer.h"
@@ -124,7 +125,8 @@ static uint32_t seconds_for(const struct transfers *transfers, double cost)
     const struct transfer_measures *measures = &transfers->report.measures;
     uint64_t now_ns = transfers->env->now.ns, done = measures->cost - measures->older.cost;
 
-    if (cost < 0 || is_stalled(&transfers->report, now_ns) || (done == 0 && cost > 0)) {
+    if (cost < 0 || is_stalled(&transfers->report, now_ns) ||
+        store_lag_is_lasting(transfers->env) || (done == 0 && cost > 0)) {
         return ETA_UNKNOWN;
     }
     double elapsed_s = (double)(now_ns - measures->older.at_ns) / (double)NS_PER_SECOND;
@@ -184,9 +186,10 @@ static void log_progress(struct transfers *transfers, uint32_t left)
         report->logged_ns = now_ns;
         env_log(env, LOG_INFO,
                 "partition transfer in progress: %u partitions left, %llu keys, %llu bytes; time "
-                "left: %s",
+                "left: %s%s",
                 left, keys, bytes,
-                eta_s == ETA_UNKNOWN ? "unknown" : arena_printf(&env->step, "%u s", eta_s));
+                eta_s == ETA_UNKNOWN ? "unknown" : arena_printf(&env->step, "%u s", eta_s),
+                store_lag_is_lasting(env) ? ", because compaction is behind" : "");
     }
 }
 

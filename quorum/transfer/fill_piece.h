@@ -35,7 +35,7 @@ struct fill_report {
     /* OK, ERR_CORRUPT if the sender's records are at fault, or ERR_IO if the local store is. After
      * an error, the other fields mean nothing. */
     enum err err;
-    bool store_is_behind; /* Compaction lags, so the next piece should wait. */
+    bool store_is_behind; /* Compaction lags, so all transfers must wait. */
     uint64_t records_count;
     uint32_t first_slot, slots_count; /* The range in which the records lie. */
     struct content *sums;             /* By slot of that range. */

@@ -245,7 +245,7 @@ bool transfer_drop_records(struct transfer *transfer)
 
     if (!transfer->has_begun_drop) {
         transfer->has_begun_drop = true;
-        drop_begin(drops, transfer->partition);
+        drop_begin(drops, transfer->partition, transfer->kind->is_handoff /* may_be_small */);
     }
     return !drop_is_running(drops, transfer->partition);
 }

@@ -47,9 +47,8 @@ static struct sender_role sender_role(void *context)
 }
 
 /* Return false while the transfer is paused, writes are stopped, or the disk is too full for it. */
-static bool may_request(void *context)
+static bool may_request(const struct transfer *transfer)
 {
-    const struct transfer *transfer = context;
     const struct transfers *transfers = transfer->all;
 
     if ((transfer->kind->is_handoff && transfers->paused) ||
@@ -60,6 +59,16 @@ static bool may_request(void *context)
         return transfer->kind->has_disk_space(transfer);
     }
     return disk_space_here(transfers->env, true /* may use the reserve */);
+}
+
+/* Keys also wait for a store that is behind. The few writes that a former replica hands off do not,
+ * so that a change can end, or be cancelled, although compaction cannot proceed. */
+static bool may_request_keys(void *context)
+{
+    const struct transfer *transfer = context;
+
+    return may_request(transfer) &&
+           (!transfer->all->env->store_is_behind || transfer->kind->size == TRANSFER_SIZE_SMALL);
 }
 
 static void on_compared(void *context, uint64_t cost)
@@ -132,7 +141,7 @@ static void on_unreadable(void *context)
 static const struct receiver_hooks RECEIVER_HOOKS = {
     .sender_role = sender_role,
     .waits_for_unreadable = waits_for_unreadable,
-    .may_request = may_request,
+    .may_request = may_request_keys,
     .on_compared = on_compared,
     .on_merged = on_merged,
     .on_advanced = on_advanced,
@@ -286,10 +295,10 @@ static void end_or_request(struct transfers *transfers, struct transfer *transfe
         sources_end_pass(transfers, transfer);
         return;
     }
-    if (receiver_wants_keys(transfer->receiver)) {
-        request_keys(transfers, transfer, in_flight);
-    } else {
+    if (!receiver_wants_keys(transfer->receiver)) {
         request_digests(transfers, transfer, in_flight);
+    } else if (may_request_keys(transfer)) {
+        request_keys(transfers, transfer, in_flight);
     }
 }
 

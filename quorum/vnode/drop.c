@@ -21,6 +21,7 @@ enum {
 
 struct drop {
     enum drop_state state;
+    bool may_be_small;
     struct list link;    /* In one list of struct drops, unless it awaits the disk. */
     struct buf from_key; /* While READING: the keys below this one have been read. */
 };
@@ -196,6 +197,7 @@ static void request(struct drops *drops, struct list *link)
         next++;
     }
     slots.files_end_slot = slot_partition_first(next, count);
+    slots.small_bytes = drop->may_be_small ? env->config->transfer_fill_min_bytes : 0;
     env->options.io.drop(env->options.io.context, slots);
 }
 
@@ -242,7 +244,7 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
-void drop_begin(struct drops *drops, uint16_t partition)
+void drop_begin(struct drops *drops, uint16_t partition, bool may_be_small)
 {
     struct drop *drop = &drops->partitions[partition];
     uint32_t first, end;
@@ -250,6 +252,7 @@ void drop_begin(struct drops *drops, uint16_t partition)
     if (drop_is_running(drops, partition)) {
         return;
     }
+    drop->may_be_small = may_be_small;
     if (!must_read(drops, partition)) {
         forget_records(drops, drop);
         return;

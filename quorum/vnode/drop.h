@@ -38,7 +38,9 @@ enum drop_state {
      * the range, because of an older snapshot, a full disk or a corrupt file. It removes that data
      * when it can. */
     DROP_DELETED,
-    DROP_CLEAR, /* The drop has ended, and left no key or deletion in any memtable or file. */
+    /* The drop has ended, and left no key or deletion in any memtable or file, unless the partition
+     * was small (drop_begin). */
+    DROP_CLEAR,
 };
 
 /* The drops of all vnodes. The struct must not move after drops_init. */
@@ -64,8 +66,11 @@ void drops_release(struct drops *drops);
 /* Call `on_end`, without a result, whenever a drop has ended. There is one such callback. */
 void drops_watch(struct drops *drops, struct callback on_end);
 /* Begin to drop the records of a vnode, unless its drop is running. The node must be serving.
- * Nothing may write to the vnode until the drop has ended, and a drop cannot be cancelled. */
-void drop_begin(struct drops *drops, uint16_t partition);
+ * Nothing may write to the vnode until the drop has ended, and a drop cannot be cancelled.
+ *
+ * With `may_be_small`, a partition below transfer-fill-min-bytes is deleted key by key. A fill may
+ * then be refused, and a corrupt file stays, until a drop without that argument. */
+void drop_begin(struct drops *drops, uint16_t partition, bool may_be_small);
 /* Return the state of the vnode's latest drop. Later writes do not change it. */
 enum drop_state drop_state(const struct drops *drops, uint16_t partition);
 /* Return true from drop_begin until the state is DROP_DELETED or DROP_CLEAR. The deletion is then

@@ -59,6 +59,7 @@ struct move_state {
     uint32_t cleanups_count; /* The former copies that it is deleting. */
     bool is_receiving;       /* It has incoming transfers, ... */
     bool is_advancing;       /* ... and can estimate their end. */
+    bool awaits_compaction;  /* They wait, because its compaction is behind. */
 };
 
 /* One member of the cluster. Strings are NUL-terminated. */

@@ -547,6 +547,17 @@ static enum alert_kind kind_of_down(const struct view_member *member, enum proce
     return ALERT_MEMBER_DOWN;
 }
 
+/* Return true if a join has only just introduced this node and `member` to each other. */
+static bool is_connecting(const struct cluster_view *view, const struct view_member *member)
+{
+    enum { CONNECT_MS = 10000 };
+    bool is_joining =
+        member->status == MEMBER_JOINING || view->members[view->self].status == MEMBER_JOINING;
+
+    return member->since_ms < CONNECT_MS &&
+           (is_joining || (view->copies_left > 0 && !member->has_pong));
+}
+
 /* `awaited` means that a handoff cannot finish without this member, and `is_partial` that its host
  * has a live one. A host or a region that is down has one alert, under its own name. */
 static void check_down(struct collector *to, uint16_t index, bool awaited, bool is_partial)
@@ -561,7 +572,8 @@ static void check_down(struct collector *to, uint16_t index, bool awaited, bool 
     }
     char host[64];
     host_member_name(member->name, 0, host);
-    if (!is_partial && !host_is_first(member->name) && !awaited) {
+    if (is_connecting(to->view, member) ||
+        (!is_partial && !host_is_first(member->name) && !awaited)) {
         return;
     }
     enum process_state process = reachability_process(to->reachability, index);

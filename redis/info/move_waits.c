@@ -15,6 +15,9 @@ static const char *reason_of(struct clients *clients, uint16_t index)
     if (move->waits.copies > 0 && !member->has_configuration) {
         return "has not stored the latest configuration";
     }
+    if (move->awaits_compaction) {
+        return "takes no more data until its compaction has caught up";
+    }
     if (move->cleanups_count > 0 && !move->is_advancing &&
         clients->io.incoming(clients->io.context, index) > 0) {
         return arena_printf(arena,

@@ -328,8 +328,10 @@ static void post_load(struct cluster *cluster, unsigned index, const struct fill
     arena_init(&pending->arena, 1024);
     struct fill_piece *copy = fill_piece_copy(piece, &pending->arena);
     copy->records = arena_copy_bytes(&pending->arena, piece->records);
-    pending->event.disk_load =
-        disk_load_execute(storage_load, host->directory.storage, copy, &pending->arena);
+    struct fill_report *report = arena_alloc(&pending->arena, sizeof(*report));
+    *report = *disk_load_execute(storage_load, host->directory.storage, copy, &pending->arena);
+    report->store_is_behind = host->store_is_behind;
+    pending->event.disk_load = report;
 }
 
 static void pending_free(struct pending *pending)
@@ -684,7 +686,8 @@ struct directory cluster_take_directory(struct cluster *cluster, unsigned index)
 static void complete_stats(struct cluster *cluster, unsigned index)
 {
     const struct host *host = &cluster->hosts[index];
-    struct shell_stats stats = {.disk_free_bytes = 1ULL << 40};
+    struct shell_stats stats = {.disk_free_bytes = 1ULL << 40,
+                                .store_is_behind = host->store_is_behind};
 
     if (cluster->now_ns < host->hung_until_ns) {
         stats.disk_wait_ms = (cluster->now_ns - host->hung_ns) / NS_PER_MS;

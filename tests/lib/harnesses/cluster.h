@@ -43,6 +43,7 @@ struct host {
     uint64_t turn_ns;         /* Events are handled at multiples of this time, or at once if 0. */
     uint32_t spare_us;        /* As in struct event. With 0, the node counts as saturated. */
     uint64_t unwritten_bytes; /* As in struct event_timer. */
+    bool store_is_behind;     /* The statistics and the loads say that compaction lags. */
     int64_t skew_ms;          /* The error of the wall clock. */
     uint8_t feature_level;    /* The highest one that the next process supports. */
     uint64_t busy_until_ns;   /* Events and timers wait until then. */

@@ -360,6 +360,92 @@ TEST(a_flush_during_a_fill_removes_the_loaded_keys)
     finish();
 }
 
+/* ---- A store that is behind ---- */
+
+static bool status_has(unsigned host, const char *text)
+{
+    struct bytes status = CALL(host, "RF.STATUS JSON").text;
+
+    return memmem(status.data, status.size, text, strlen(text)) != NULL;
+}
+
+static void check_join_waits_and_is_cancelled(uint64_t fill_min_bytes)
+{
+    prepare(JOIN_PARTITIONS);
+    cluster.options->transfer_fill_min_bytes = fill_min_bytes;
+    start();
+    join();
+    RUN_UNTIL(stats_of(N4)->sync_keys >= 10);
+    ck_assert(!status_has(N1, "compaction"));
+    cluster.hosts[N4].store_is_behind = true;
+    cluster_run(&cluster, 10 * NS_PER_SECOND);
+    uint64_t keys = stats_of(N4)->sync_keys;
+    cluster_run(&cluster, 60 * NS_PER_SECOND);
+    ck_assert_uint_le(stats_of(N4)->sync_keys, keys + 4 * MOVING_PARTITIONS);
+    for (unsigned host = 0; host < HOSTS; host++) {
+        ck_assert(status_has(host, "n4 takes no more data until its compaction has caught up"));
+    }
+    CALL(N4, "SET other v");
+    CALL(N1, "RF.CANCEL");
+    RUN_UNTIL(is_at_rest(N1) && is_at_rest(N2) && is_at_rest(N3));
+    cluster_kill(&cluster, N4, false /* power */);
+    settle();
+    check_keys();
+    finish();
+}
+
+TEST(a_move_waits_for_a_store_that_is_behind_and_can_be_cancelled)
+{
+    check_join_waits_and_is_cancelled(1);
+    check_join_waits_and_is_cancelled(0); /* The partitions are merged. */
+}
+
+/* Without statistics, only the report of a load can tell. */
+TEST(one_report_holds_up_all_fills_and_none_loses_its_progress)
+{
+    prepare(2 * FILLS_MAX);
+    start();
+    lose_disk();
+    await_records();
+    cluster.stats_ns = 0;
+    cluster_run(&cluster, NS_PER_SECOND);
+    cluster.hosts[N3].store_is_behind = true;
+    cluster_run(&cluster, 10 * NS_PER_SECOND);
+    uint64_t keys = stats_of(N3)->sync_keys;
+    cluster_run(&cluster, 90 * NS_PER_SECOND);
+    ck_assert_uint_le(stats_of(N3)->sync_keys, keys + 6 * FILLS_MAX);
+    cluster.hosts[N3].store_is_behind = false;
+    cluster_watch_disk(&cluster, N3, 1 /* seconds */);
+    settle();
+    check_fills(2 * FILLS_MAX, 0);
+    check_keys();
+    finish();
+}
+
+TEST(only_a_joining_node_that_stays_away_is_called_down)
+{
+    prepare(JOIN_PARTITIONS);
+    start();
+    join();
+    for (unsigned i = 0; i < 100; i++) {
+        for (unsigned host = N1; host <= N3; host++) {
+            ck_assert(!status_has(host, "member_down"));
+        }
+        cluster_run(&cluster, 10 * NS_PER_MS);
+    }
+    finish();
+
+    prepare(JOIN_PARTITIONS);
+    start();
+    join();
+    cluster_kill(&cluster, N4, false /* power */);
+    cluster_run(&cluster, 8 * NS_PER_SECOND);
+    ck_assert(!status_has(N1, "member_down"));
+    cluster_run(&cluster, 4 * NS_PER_SECOND);
+    ck_assert(status_has(N1, "member_down"));
+    cluster_release(&cluster);
+}
+
 /* ---- Pause and cancel ---- */
 
 TEST(a_paused_fill_continues_where_it_was)
@@ -611,6 +697,9 @@ UNIT_MAIN(a_partition_below_the_threshold_is_merged,
           requests_succeed_during_a_fill_if_every_write_needs_the_new_replica,
           a_flush_during_a_fill_removes_the_loaded_keys, a_paused_fill_continues_where_it_was,
           long_pauses_release_the_snapshots_and_the_fill_begins_again,
+          a_move_waits_for_a_store_that_is_behind_and_can_be_cancelled,
+          one_report_holds_up_all_fills_and_none_loses_its_progress,
+          only_a_joining_node_that_stays_away_is_called_down,
           a_cancelled_join_drops_what_its_fills_have_loaded,
           a_flipped_bit_of_the_source_is_not_copied,
           a_record_that_the_source_has_silently_lost_comes_from_another,

@@ -567,7 +567,7 @@ TEST(a_changed_compression_type_of_a_blob_file_fails_only_its_reads)
 
 static enum storage_dropped drop(unsigned first, unsigned end, bool only_checks)
 {
-    return storage_drop(storage, &(struct storage_drop){first, end, only_checks, 0});
+    return storage_drop(storage, &(struct storage_drop){first, end, only_checks, 0, 0});
 }
 
 static void compact_drops(void)
