@@ -56,6 +56,7 @@ struct shim_control {
     char only_thread[16]; /* If set, only calls from the thread with this name count. */
     /* The state of the disk, for the chaos tests. It applies even if `armed` is zero. */
     uint64_t sync_delay_us; /* Added to every sync. */
+    uint64_t bytes_per_us;  /* The bandwidth that all writes share. 0: unlimited. */
     uint64_t is_hung;       /* Syncs do not return until this is zero again. */
     uint64_t is_real;       /* Syncs reach the device, which they otherwise skip. */
     uint64_t is_limited;    /* Files can grow only by `free_bytes`, which statvfs reports. */

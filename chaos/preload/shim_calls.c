@@ -98,6 +98,30 @@ static uint64_t position_of(int fd)
     return (uint64_t)syscall(SYS_lseek, fd, 0, appends(fd) ? SEEK_END : SEEK_CUR);
 }
 
+static void sleep_us(uint64_t duration)
+{
+    struct timespec left = {(time_t)(duration / 1000000), (long)(duration % 1000000 * 1000)};
+    while (nanosleep(&left, &left) != 0 && errno == EINTR) {
+    }
+}
+
+/* Queue `size` bytes behind the earlier writes, and return the time until they are written. The
+ * caller holds the lock. */
+static uint64_t queue_write_us(uint64_t size)
+{
+    static uint64_t idle_ns;
+    uint64_t rate = shim.control->bytes_per_us;
+    struct timespec now;
+
+    if (rate == 0) {
+        return 0;
+    }
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    uint64_t now_ns = (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+    idle_ns = (idle_ns > now_ns ? idle_ns : now_ns) + size * 1000 / rate;
+    return (idle_ns - now_ns) / 1000;
+}
+
 static ssize_t write_at(const char *call, int fd, const void *data, size_t size, bool has_offset,
                         off_t offset)
 {
@@ -125,7 +149,11 @@ static ssize_t write_at(const char *call, int fd, const void *data, size_t size,
         }
     }
     int error = errno;
+    uint64_t wait_us = queue_write_us(size);
     shim_leave();
+    if (wait_us > 0) {
+        sleep_us(wait_us);
+    }
     errno = error;
     return result;
 }
@@ -239,13 +267,6 @@ int posix_fallocate(int fd, off_t offset, off_t size)
 }
 
 /* --- syncing ---------------------------------------------------------------------------------- */
-
-static void sleep_us(uint64_t duration)
-{
-    struct timespec left = {(time_t)(duration / 1000000), (long)(duration % 1000000 * 1000)};
-    while (nanosleep(&left, &left) != 0 && errno == EINTR) {
-    }
-}
 
 static int sync_fd(const char *call, long number, int fd)
 {

@@ -13,6 +13,7 @@ class Control(ctypes.Structure):
     ] + [
         ("only_thread", ctypes.c_char * 16),
         ("sync_delay_us", ctypes.c_uint64),
+        ("bytes_per_us", ctypes.c_uint64),
         ("is_hung", ctypes.c_uint64),
         ("is_real", ctypes.c_uint64),
         ("is_limited", ctypes.c_uint64),

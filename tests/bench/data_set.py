@@ -14,6 +14,7 @@ import random
 import shutil
 import subprocess
 
+from chaos.disk import Disk
 from chaos.support.node import Node, remove_data
 from chaos.support.ports import reserve_ports
 from chaos.support.processes import END_WITH_PARENT, run
@@ -26,6 +27,7 @@ REPLICAS = 3
 VALUE_SIZE = 1000
 KEY_BYTES = len(open_loop.key(0)) + VALUE_SIZE  # All sizes count keys and values, without metadata.
 WAIT_S = 600
+LIMITED_SYNC_S = 0.001
 
 
 class Member(Node):
@@ -53,6 +55,7 @@ class Cluster:
 
     def __init__(self, binary, directory, port, options):
         self.binary, self.directory, self.port, self.options = binary, directory, port, options
+        self.disk_limit = None  # The path of the disk shim, and the MB/s that each node can write.
         self.nodes = [Member(self, number) for number in range(1, FOUNDERS + 1)]
 
     def __enter__(self):
@@ -79,7 +82,17 @@ class Cluster:
             "scrub-bytes-per-second": "4kb",  # The regular scrub would add to every measurement.
             **self.options,
         }
-        node.launch([self.binary, *verb, *(str(word) for key in options for word in (f"--{key}", options[key]))])
+        flags = (str(word) for key in options for word in (f"--{key}", options[key]))
+        node.launch([*self.limit_disk(node), self.binary, *verb, *flags])
+
+    def limit_disk(self, node):
+        """Return the command prefix that applies `disk_limit`."""
+        if self.disk_limit is None:
+            return []
+        disk = Disk(str(node.directory))
+        library, disk.control.bytes_per_us = self.disk_limit
+        disk.set_delay(LIMITED_SYNC_S)
+        return ["env", *disk.environment(), f"LD_PRELOAD={library}"]
 
     def start(self):
         """Start the founders, and adopt the feature level of the program."""
@@ -123,8 +136,8 @@ def link_or_copy(source, target):
 
 
 class DataSet:
-    def __init__(self, directory, options):
-        self.directory, self.options = directory, options
+    def __init__(self, directory, options, disk_limit=None):
+        self.directory, self.options, self.disk_limit = directory, options, disk_limit
         self.stores = directory / "stores"
         self.path = directory / "data-set.json"
         self.description = json.loads(self.path.read_text(encoding="utf-8")) if self.path.exists() else None
@@ -169,6 +182,7 @@ class DataSet:
     def cluster(self, binary, is_empty=False):
         """Yield a running cluster whose table files are not in the page cache."""
         with Cluster(binary, self.directory / "run", self.description["port"], self.options) as cluster:
+            cluster.disk_limit = self.disk_limit
             if not is_empty:
                 shutil.copytree(self.stores, cluster.directory, copy_function=link_or_copy, dirs_exist_ok=True)
             cluster.start()

@@ -6,6 +6,7 @@ Four nodes hold values of 1 KB with three replicas. Every scenario starts from t
     join       A fifth node joins. The cost includes the deletion of the old copies.
     rebuild    The fourth node restarts with an empty directory.
     leave      The fourth node leaves.
+    removal    The fourth node is killed, and removed.
     scrub      ringfort repair runs on all nodes.
     backup     ringfort backup writes a full snapshot.
     restore    ringfort restore loads such a snapshot into an empty cluster.
@@ -18,6 +19,9 @@ include the compactions after it, but not what the nodes use in the same time wi
 An operation that reaches --limit is given up. Its figures are those of the part done, and lack the deletions and
 compactions that would have followed. A move that has ended is followed by a scrub of its receivers, which must find
 all replicas equal.
+
+--sweep runs the four moves with clients at each of the given sizes, as in `--sweep 0.02 0.2 2 --disk 125`. It fails if a
+store stalls its writes, a request fails, a move does not end, or a join raises the alert member_down.
 """
 
 import argparse
@@ -33,7 +37,7 @@ import time
 
 from chaos.support.checks import check, check_equal
 from chaos.support.node import remove_data
-from chaos.support.processes import ROOT, run, spawn, stop, tail
+from chaos.support.processes import ROOT, read_text, run, spawn, stop, tail
 from tests.bench import open_loop, systems
 from tests.bench.data_set import FOUNDERS, KEY_BYTES, REPLICAS, VALUE_SIZE, WAIT_S, DataSet, Member
 from tests.bench.suite import publish, results, routine
@@ -46,6 +50,7 @@ PROGRESS_S = 5
 SETTLED_S = 2  # For so long, no node may delete or compact.
 CONNECTIONS = 8  # To each of the first three nodes.
 THREADS = ("loop", "workers", "rocksdb")
+SWEPT = ("join", "leave", "removal", "rebuild")
 
 
 class Operation:
@@ -103,6 +108,11 @@ class Move(Operation):
 
 
 class Join(Move):
+    down_alerts = 0
+
+    def more_figures(self):
+        return {"down_alerts": self.down_alerts}
+
     def begin(self):
         self.keys //= FOUNDERS + 1
         self.receivers = [Member(self.cluster, FOUNDERS + 1)]
@@ -110,6 +120,7 @@ class Join(Move):
         self.cluster.launch(self.receivers[0])
 
     def has_ended(self):
+        self.down_alerts += b'"member_down"' in self.cluster.nodes[0].call("RF.STATUS", "JSON")
         return self.receivers[0].figure("partitions_moving", default=1) == 0 and self.is_placed(self.cluster.nodes)
 
 
@@ -134,6 +145,16 @@ class Leave(Move):
         *self.receivers, leaver = self.cluster.nodes
         leaver.should_run = False
         self.spawn("leave", leaver.name)
+
+
+class Removal(Move):
+    def prepare(self):
+        self.keys //= FOUNDERS
+        *self.receivers, self.lost = self.cluster.nodes
+        self.lost.kill()
+
+    def begin(self):
+        self.spawn("remove", self.lost.name)
 
 
 class Scrub(Operation):
@@ -184,6 +205,7 @@ SCENARIOS = {
     "join": Join,
     "rebuild": Rebuild,
     "leave": Leave,
+    "removal": Removal,
     "scrub": Scrub,
     "backup": Backup,
     "restore": Restore,
@@ -268,6 +290,7 @@ def measure(operation, given, load):
         "command_s_per_gb": command_s / size * 1e9,
         "receivers": [node.name for node in operation.receivers],
         "nodes": costs(usage, usual, (ended - began) / (usual_ended - usual_began), size),
+        "write_stalls": sum(read_text(node.log).count("write stall:") for node in cluster.nodes),
         **operation.more_figures(),
     }
     if load:
@@ -312,6 +335,7 @@ def run_scenario(given, data_set, binary, heading):
                 row["scrub"] = "equal"
         finally:
             record(given, row)
+    return row
 
 
 def plain_copy(data_set):
@@ -344,6 +368,12 @@ def cpu_seconds(row):
     return row["command_s_per_gb"] + sum(node[kind] for node in row.get("nodes", {}).values() for kind in THREADS)
 
 
+def harms(row):
+    """Return what clients or operators could have noticed of an operation."""
+    kinds = {"failed_requests": "requests failed", "write_stalls": "write stalls", "down_alerts": "alerts member_down"}
+    return [f"{row[kind]} {text}" for kind, text in kinds.items() if row.get(kind)]
+
+
 def cells(row):
     nodes = row.get("nodes", {})
     receivers = [nodes[name] for name in nodes if name in row["receivers"]]
@@ -353,8 +383,7 @@ def cells(row):
         notes.append(f"given up at {row['part_done']:.0%}")
     elif not row.get("is_settled", True):
         notes.append("deletions or compactions unfinished")
-    if row.get("failed_requests"):
-        notes.append(f"{row['failed_requests']} requests failed")
+    notes += harms(row)
     if "randomkey_ms" in row:
         notes.append(f"RANDOMKEY took {row['randomkey_ms']:.0f} ms")
     if "scrub" in row:
@@ -425,11 +454,11 @@ def parse_arguments():
     add("ringfort", type=os.path.abspath, help="the program, which ./dev supplies")
     add("--baseline", type=os.path.abspath, metavar="PROGRAM", help="an older ringfort, which also loads the data")
     add("--versions", nargs="+", choices=("this", "baseline"), help="the programs to measure (both)")
-    add(
-        "--only", nargs="*", choices=SCENARIOS, default=list(SCENARIOS)[:4], help="none: only load (copy and the moves)"
-    )
-    add("--clients", nargs="+", choices=("no", "yes"), default=("no", "yes"), help="for moves and flush (no yes)")
+    add("--only", nargs="*", choices=SCENARIOS, help="none: only load (copy, join, rebuild and leave)")
+    add("--clients", nargs="+", choices=("no", "yes"), help="for moves and flush (no yes)")
     add("--size", type=float, metavar="GB", help="the data of each node (0.2, or what --data holds)")
+    add("--sweep", type=float, nargs="+", metavar="GB", help="check all moves at these sizes; see above")
+    add("--disk", type=int, metavar="MB/S", help="what each node can write; a sync then takes 1 ms (no limit)")
     add("--data", type=pathlib.Path, metavar="DIRECTORY", help="keep the loaded stores here, and use them again")
     add("--port", type=int, help="the first port of a new data set (a free one)")
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="of all nodes (memory-bytes=1gb)")
@@ -446,8 +475,14 @@ def parse_arguments():
         parser.error("--versions baseline needs --baseline")
     if not all("=" in option for option in given.option):
         parser.error("--option takes KEY=VALUE")
-    if min(given.usual, given.limit, 1 if given.size is None else given.size) <= 0:
-        parser.error("--size, --usual and --limit must be positive")
+    numbers = given.usual, given.limit, given.size, given.disk, *(given.sweep or ())
+    if min(number for number in numbers if number is not None) <= 0:
+        parser.error("--size, --sweep, --disk, --usual and --limit must be positive")
+    if given.sweep and given.size:
+        parser.error("--sweep takes the place of --size")
+    if given.only is None:
+        given.only = SWEPT if given.sweep else list(SCENARIOS)[:4]
+    given.clients = given.clients or (["yes"] if given.sweep else ["no", "yes"])
     return given
 
 
@@ -469,21 +504,35 @@ def plan(given):
 
 
 def run_all(given, directory):
-    data_set = DataSet(directory, {"memory-bytes": "1gb", **dict(option.split("=", 1) for option in given.option)})
+    """Run the scenarios at one size, and return their results."""
+    options = {"memory-bytes": "1gb", **dict(option.split("=", 1) for option in given.option)}
+    shim = pathlib.Path(given.ringfort).parent / "chaos/libcrash_shim.so"
+    check(not given.disk or shim.exists(), f"--disk needs {shim}")
+    data_set = DataSet(directory, options, (shim, given.disk) if given.disk else None)
     if data_set.description is None:
         data_set.load(given.baseline or given.ringfort, (given.size or 0.2) * 1e9, given.port)
     size = data_set.description["node_bytes"] / 1e9
     check(given.size is None or math.isclose(given.size, size), f"{directory} has {size} GB per node: choose another")
-    runs, began = plan(given), time.monotonic()
+    runs, rows, began = plan(given), [], time.monotonic()
     for index, (binary, heading) in enumerate(runs):
-        heading |= {"origin": results.origin(given.ringfort), "node_gb": size, "rate": given.rate}
+        heading |= {"origin": results.origin(given.ringfort), "node_gb": size, "rate": given.rate, "disk": given.disk}
         eta = f", about {(time.monotonic() - began) / index * (len(runs) - index) / 60:.1f} min left" if index else ""
         clients = " with clients" if heading["clients"] else ""
         print(f"\n{index + 1} of {len(runs)}: {heading['scenario']}{clients}, {heading['version']}{eta}", flush=True)
         if binary is None:
             record(given, {**heading, **plain_copy(data_set)})
         else:
-            run_scenario(given, data_set, binary, heading)
+            rows.append(run_scenario(given, data_set, binary, heading))
+    return rows
+
+
+def sweep(given, directory):
+    faults = []
+    for given.size in given.sweep:
+        for row in run_all(given, directory / f"{given.size}gb"):
+            found = harms(row) + ["it has not ended"] * (row["part_done"] < 1)
+            faults += [f"{row['scenario']} of {given.size} GB, {row['version']}: {text}" for text in found]
+    check(not faults, "\n".join(faults))
 
 
 def body():
@@ -491,12 +540,12 @@ def body():
     if not given.report and not given.publish:
         given.out.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="ringfort-moves-") as temporary:
-            run_all(given, pathlib.Path(given.data or temporary).resolve())
+            (sweep if given.sweep else run_all)(given, pathlib.Path(given.data or temporary).resolve())
     lines = given.out.read_text(encoding="utf-8").splitlines() if given.out.exists() else []
     rows = [json.loads(line) for line in lines]
     if given.publish:
         check(rows, f"{given.out} has no results")
-        publish_latest(rows)
+        publish_latest([row for row in rows if not row.get("disk") and row["scenario"] != "removal"])
     elif rows:
         print(f"\nAll results in {given.out}:\n")
         print_table(rows)
