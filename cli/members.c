@@ -206,6 +206,28 @@ static bool lacks_member(const json_t *status, const char *name)
     return lacks;
 }
 
+/* Wait until the live members have deleted their former copies, and say so. A node of an earlier
+ * version does not report them. */
+static void await_cleanups(struct progress *progress)
+{
+    struct retry retry = retry_begin(POLL_MS, RETRY_FOREVER);
+    long long left = -1;
+
+    progress->printed_ms = 0;
+    while (retry_next(&retry) &&
+           (left = fields_integer(read_status(progress), "cleanups_left", -1)) > 0) {
+        if (clock_now_ms() - progress->printed_ms >= STALL_S * 1000) {
+            progress->printed_ms = clock_now_ms();
+            printf("%lld former copies still take disk space\n", left);
+            fflush(stdout);
+        }
+    }
+    if (left == 0) {
+        printf("all former copies are deleted and their space is free; that of large values, and "
+               "of what a backup still reads, follows later\n");
+    }
+}
+
 /* Return the exit status, or -1 to poll again. */
 static int on_reply(const struct request *request, const redisReply *reply,
                     struct progress *progress)
@@ -249,6 +271,9 @@ static int on_reply(const struct request *request, const redisReply *reply,
         }
         if (request->subcommand->left == COPIES || request->force) {
             (void)print_alerts(read_status(progress), "too_few_members too_few_copies");
+        }
+        if (request->subcommand->done == BALANCED) {
+            await_cleanups(progress);
         }
         return 0;
     }

@@ -76,6 +76,8 @@ void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_
                      bool awaits_compaction);
 /* Return the estimated seconds until handoff ends: 0 if none is running, or ETA_UNKNOWN. */
 uint32_t progress_eta_s(const struct progress_tracker *progress);
+/* Return the number of former copies that the live members are deleting. */
+uint32_t progress_cleanups_left(const struct progress_tracker *progress);
 /* Set the field `move` of all `members`. */
 void progress_describe_moves(const struct progress_tracker *progress, struct view_member *members);
 /* The moving partitions in one stage, and those of them whose reports allow the next stage. */

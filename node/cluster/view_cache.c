@@ -408,6 +408,7 @@ static void rebuild(struct view_cache *cache)
     view->stuck = view->moving > 0 ? progress_count_stuck(cache->progress) : 0;
     view->can_agree = force_recover_has_majority(cache->force_recover);
     view->cannot_change_users = !user_replication_has_majority(cache->user_replication);
+    view->cleanups_left = progress_cleanups_left(cache->progress);
     view->copies_eta_s = progress_eta_s(cache->progress);
     if (view->copies_eta_s == ETA_UNKNOWN) {
         progress_describe_moves(cache->progress, cache->entries);

@@ -192,6 +192,7 @@ struct cluster_view {
         uint32_t store_epoch;
     } identity;
     enum disk_space disk_space; /* The level of free space on this node's disk. */
+    uint32_t cleanups_left;     /* The former copies that live members are deleting. */
     bool is_write_stalled;      /* Some or all writes are refused, because compaction is behind. */
     bool is_commit_queue_full;  /* All writes are refused, because the disk does not keep up. */
     unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */

@@ -818,6 +818,7 @@ static void put_json_health(struct clients *clients, const struct cluster_view *
 
     json_put_optional(out, "copies_eta_s", copies_eta_s(view, alerts), ETA_UNKNOWN);
     json_put_text(out, "handoff_waits", move_waits_describe(clients));
+    json_put_u64(out, "cleanups_left", view->cleanups_left);
     json_put_u64(out, "partitions_behind", view->partitions_behind);
     json_put_bool(out, "ready", not_ready == NULL);
     json_put_text(out, "not_ready", not_ready == NULL ? "" : not_ready);

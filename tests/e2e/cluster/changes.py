@@ -50,6 +50,7 @@ def a_heavier_node_gets_more_partitions(cluster):
     with under_load(cluster):
         output = ringfort(cluster, "rebalance", "n1=3")
     check("the cluster is balanced" in output, f"output of rebalance: {output}")
+    check("their space is free" in output, f"output of rebalance: {output}")
     check_equal(shares(cluster)["n1"], PARTITIONS, "partitions of n1: all, with n = 3 of 4 and weight 3")
     ringfort(cluster, "rebalance", "n1=1")
     check_equal(set(shares(cluster).values()), {PARTITIONS * 3 // 4}, "partitions of each with equal weights")

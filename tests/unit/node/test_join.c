@@ -180,6 +180,9 @@ TEST(the_status_names_the_member_whose_cleanup_holds_up_a_move)
     cluster_run(&cluster, 20 * NS_PER_SECOND);
     ck_assert_uint_eq(count_cleanups(&cluster), 1);
     ck_assert(!status_has(&cluster, 0, "waiting:"));
+    struct bytes json = cluster_call(&cluster, 0, 0, "RF.STATUS JSON").text;
+    const struct bytes field = BYTES_LITERAL("\"cleanups_left\":1,");
+    ck_assert_ptr_nonnull(memmem(json.data, json.size, field.data, field.size));
     ck_assert_int_ne(cluster_call(&cluster, 0, 0, "RF.LEAVE n4").type, RESP_ERROR);
     cluster_run(&cluster, 20 * NS_PER_SECOND);
     for (unsigned i = 0; i < 4; i++) {
