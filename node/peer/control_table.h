@@ -90,7 +90,7 @@ STRUCT(control_progress, true,
     /* The partitions whose former copies it is deleting, as in struct change_facts. */
     FIELD_BYTES(5, cleanups, .max = SLOTS_COUNT / 8)
     FIELD_NUMBER(6, bool, may_have_hints) /* It stores hints, or still accepts them. */
-    /* From version 3.0: its incoming transfers have waited for its compaction for several seconds. */
+    /* From version 3.0: its transfers have waited for its compaction for several seconds. */
     FIELD_NUMBER(7, bool, awaits_compaction))
 
 /* A process that was seen alive in the last 1.5 seconds. */
