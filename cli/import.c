@@ -277,10 +277,7 @@ static bool check_target(struct import *import)
 /* Return false if the loader has stopped. */
 static bool verify(struct import *import)
 {
-    struct redis_client *source =
-        import->follows ? redis_client_connect(import->source.host, import->source.port,
-                                               &import->source.options)
-                        : NULL;
+    struct redis_client *source = import->follows ? source_connect(&import->source) : NULL;
     bool is_running = loader_verify(import->loader, source);
 
     redis_client_free(source);

@@ -131,7 +131,7 @@ static void print(struct loader *loader, const char *format, va_list arguments)
     fprintf(stderr, "ringfort %s: %s\n", loader->options.subcommand, text);
 }
 
-PRINTF_LIKE(2, 3) static void warn(struct loader *loader, const char *format, ...)
+void loader_warn(struct loader *loader, const char *format, ...)
 {
     va_list arguments;
 
@@ -1183,10 +1183,10 @@ static void report_lost_keys(const struct read_back *back, struct redis_client *
                           : ": the target was flushed, has evicted them (see its maxmemory), or "
                             "has other clients that delete keys");
     } else if (deleted_count > 0) {
-        warn(loader,
-             "warning: clients have already deleted %" PRIu64 " of the %" PRIu64
-             " keys that were read back",
-             deleted_count, back->read_count);
+        loader_warn(loader,
+                    "warning: clients have already deleted %" PRIu64 " of the %" PRIu64
+                    " keys that were read back",
+                    deleted_count, back->read_count);
     }
 }
 
@@ -1235,8 +1235,8 @@ bool loader_verify(struct loader *loader, struct redis_client *source)
     if (has_all_keys && has_fitted && !loader->requires_order &&
         (loader->use.databases & ~loader->occupied_databases) == 0) {
         if (loader->evicted_count > 0) {
-            warn(loader, "warning: the target has evicted %" PRIu64 " other keys meanwhile",
-                 loader->evicted_count);
+            loader_warn(loader, "warning: the target has evicted %" PRIu64 " other keys meanwhile",
+                        loader->evicted_count);
         }
     } else if (loader->evicted_count > loader->reported_evicted ||
                (loader->evicted_count == 0 &&

@@ -158,6 +158,8 @@ MUST_CHECK bool loader_verify(struct loader *loader, struct redis_client *source
 /* Print that a key was not loaded, and count it as a failure. */
 void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,
                        const char *reason);
+/* Print a message that counts as no failure. */
+void loader_warn(struct loader *loader, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Print a warning about a key that is loaded. */
 void loader_warn_key(struct loader *loader, uint64_t database, struct bytes key, const char *text);
 /* Print that something other than a key was not loaded, and count it as a failure. */

@@ -546,7 +546,7 @@ static bool check_record(struct rdb_import *import, const struct rdb_record *rec
     if (record->kind == RDB_RECORD_LIBRARY) {
         counts->libraries += load_library(loader, record->body, options->keeps_libraries);
     } else if (record->kind == RDB_RECORD_MODULE_DATA) {
-        loader_report(loader, "%s", record->reason);
+        loader_warn(loader, "warning: %s", record->reason); /* Its keys are reported singly. */
     } else if (record->kind == RDB_RECORD_UNSUPPORTED_KEY) {
         loader_report_key(loader, record->database, record->key, record->reason);
     } else if (record->database >= OPTIONS_DATABASES_COUNT) {

@@ -23,10 +23,11 @@ struct applier {
     struct applier_options options;
     struct replication_stream stream;
     struct recopy *recopy;
-    struct buf input;    /* The stream from the start of the current batch on. */
-    struct buf commands; /* The current batch: an array of struct replicated. */
-    struct arena arena;  /* The memory of the current batch. */
-    bool needs_input;    /* `input` ends within a unit. */
+    struct redis_client *source; /* For check_deletions; NULL until it is needed. */
+    struct buf input;            /* The stream from the start of the current batch on. */
+    struct buf commands;         /* The current batch: an array of struct replicated. */
+    struct arena arena;          /* The memory of the current batch. */
+    bool needs_input;            /* `input` ends within a unit. */
     uint64_t applied_offset, commands_count;
 };
 
@@ -47,6 +48,7 @@ struct applier *applier_new(const struct applier_options *options)
 void applier_free(struct applier *applier)
 {
     recopy_free(applier->recopy);
+    redis_client_free(applier->source);
     replication_stream_release(&applier->stream);
     buf_release(&applier->input);
     buf_release(&applier->commands);
@@ -307,10 +309,38 @@ static void apply_alone(struct applier *applier, const struct replicated *comman
         loader_stop(loader, "cannot follow the source beyond offset %" PRIu64 ": %s",
                     command->offset, describe(applier, command, command->reason));
     } else if (command->argc > 1) {
-        loader_report_key(loader, command->database, command->argv[1],
-                          describe(applier, command, command->reason));
+        uint32_t step = command_has_word("json.mset ts.madd", command->argv[0]) ? 3 : command->argc;
+        for (uint32_t i = 1; i < command->argc; i += step) {
+            loader_report_key(loader, command->database, command->argv[i],
+                              describe(applier, command, command->reason));
+        }
     } else {
         loader_report(loader, "%s", describe(applier, command, command->reason));
+    }
+}
+
+/* A primary that gives a slot away replicates ordinary deletions of its keys. Stop the loader if
+ * the batch has one, because the key still exists in the source's cluster. */
+static void check_deletions(struct applier *applier, const struct replicated *commands,
+                            size_t count)
+{
+    const struct source_link_status *status = source_link_status(applier->options.link);
+
+    if (!status->is_cluster || status->state != SOURCE_LINK_UP || count == 0) {
+        return;
+    }
+    struct bytes *keys = ARENA_ARRAY(&applier->arena, struct bytes, count);
+    size_t keys_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (commands[i].kind == REPLICATED_WRITE && commands[i].offset != OFFSET_OF_COPY &&
+            command_has_word("del unlink", commands[i].argv[0])) {
+            keys[keys_count++] = commands[i].argv[1]; /* Its other keys have the same slot. */
+        }
+    }
+    if (source_has_moved_key(applier->options.source, &applier->source, keys, keys_count)) {
+        loader_stop(applier->options.loader,
+                    "cannot follow the source beyond offset %" PRIu64 ": %s",
+                    applier->applied_offset, REPLICATED_MOVING_SLOTS);
     }
 }
 
@@ -321,6 +351,7 @@ static bool apply_batch(struct applier *applier)
     size_t count = applier->commands.size / sizeof(*commands);
     struct loader *loader = applier->options.loader;
 
+    check_deletions(applier, commands, count);
     for (size_t start = 0, end; start < count && loader_tick(loader); start = end + 1) {
         for (end = start; end < count && commands[end].kind == REPLICATED_WRITE &&
                           !is_too_large(applier, &commands[end]);) {

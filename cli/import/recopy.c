@@ -19,7 +19,7 @@ enum {
     FETCH_KEYS_MAX = 64,         /* In one round trip. */
     FETCHED_SIZE_MAX = 16 << 20, /* No keys are read while this many bytes wait. */
     RETRY_MS = 1000,
-    TIMEOUT_MS = 30 * 1000,
+    REDIRECTS_MAX = 10, /* In a row. The nodes of a cluster need a moment to agree on a failover. */
     TEXT_SIZE = 512,
 };
 
@@ -45,7 +45,8 @@ struct recopy {
     struct list unread, fetched, applying; /* An entry moves through them in this order. */
     struct map entries;                    /* By the hash of the key. */
     size_t fetched_size;
-    uint64_t retry_ms; /* The monotonic time before which the source is not contacted. */
+    unsigned redirects_count; /* Since the last key that was read. */
+    uint64_t retry_ms;        /* The monotonic time before which the source is not contacted. */
 };
 
 static uint64_t hash_of(struct replicated_key key)
@@ -210,8 +211,11 @@ static bool receive(struct recopy *recopy, const char *id)
             snprintf(error, sizeof(error), "%s", reply->str);
         }
     }
-    bool is_done = !redis_error_is_temporary(error);
+    bool is_redirect = redis_error_has_code(error, "MOVED ASK");
+    bool is_done =
+        is_redirect ? ++recopy->redirects_count > REDIRECTS_MAX : !source_error_is_temporary(error);
     if (error[0] == '\0') {
+        recopy->redirects_count = 0;
         is_done = store(recopy, entry, reply, id);
     } else if (is_done) {
         remove_entry(recopy, entry, error);
@@ -222,7 +226,6 @@ static bool receive(struct recopy *recopy, const char *id)
 
 void recopy_fetch(struct recopy *recopy, const char *id)
 {
-    const struct source *source = recopy->source;
     size_t count = 0;
 
     if (list_empty(&recopy->unread) || recopy->fetched_size >= FETCHED_SIZE_MAX ||
@@ -230,8 +233,7 @@ void recopy_fetch(struct recopy *recopy, const char *id)
         return;
     }
     if (recopy->client == NULL) {
-        recopy->client = redis_client_connect(source->host, source->port, &source->options);
-        redis_client_set_timeout(recopy->client, TIMEOUT_MS);
+        recopy->client = source_connect(recopy->source);
     }
     for (struct list *item = recopy->unread.next; item != &recopy->unread && count < FETCH_KEYS_MAX;
          item = item->next, count++) {

@@ -1,13 +1,14 @@
-/* cli/import/source.c - the address and the credentials of the Redis server that is imported. */
+/* cli/import/source.c - the Redis server that is imported, and how its keys are reached. */
 #include "cli/import/source.h"
 
 #include "config/parse.h"
 
 #include <ctype.h>
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { REDIS_PORT = 6379 };
+enum { REDIS_PORT = 6379, TIMEOUT_MS = 30 * 1000 };
 
 bool source_is_url(const char *text)
 {
@@ -74,4 +75,66 @@ const char *source_parse_url(struct source *source, char *url, struct arena *are
     return *at == '\0' || strcmp(at, "/") == 0 || strcmp(at, "/0") == 0
                ? NULL
                : "the URL cannot select a database or options: all databases are imported";
+}
+
+struct redis_client *source_connect(const struct source *source)
+{
+    struct redis_client *client =
+        redis_client_connect(source->host, source->port, &source->options);
+
+    redis_client_set_timeout(client, TIMEOUT_MS);
+    freeReplyObject(redis_client_command(client, "READONLY")); /* Only a cluster accepts it. */
+    return client;
+}
+
+bool source_error_is_temporary(const char *error)
+{
+    static const char ABORTED[] = "EXECABORT Transaction discarded because of: ";
+
+    error += strncmp(error, ABORTED, strlen(ABORTED)) == 0 ? strlen(ABORTED) : 0;
+    return redis_error_is_temporary(error) ||
+           redis_error_has_code(error, "CLUSTERDOWN MASTERDOWN NOMASTERLINK");
+}
+
+/* A replica redirects every key if the user may not run READONLY. */
+static bool serves_its_slots(struct redis_client *client)
+{
+    redisReply *readonly = redis_client_command(client, "READONLY");
+    redisReply *info = redis_client_command(client, "INFO replication");
+    char role[16];
+    bool serves =
+        (readonly != NULL && readonly->type != REDIS_REPLY_ERROR) ||
+        (redis_reply_info_field(info, "role", role, sizeof(role)) && strcmp(role, "master") == 0);
+
+    freeReplyObject(readonly);
+    freeReplyObject(info);
+    return serves;
+}
+
+bool source_has_moved_key(const struct source *source, struct redis_client **client,
+                          const struct bytes *keys, size_t count)
+{
+    /* The server may have closed an idle connection, so a second one is tried. */
+    for (int attempt = 0; attempt < 2 && count > 0; attempt++) {
+        bool is_redirected = false;
+        size_t replies_count = 0;
+        if (*client == NULL) {
+            *client = source_connect(source);
+        }
+        for (size_t i = 0; i < count; i++) {
+            redis_client_append(*client, 2, (struct bytes[]){BYTES_LITERAL("PTTL"), keys[i]});
+        }
+        for (redisReply *reply;
+             replies_count < count && (reply = redis_client_read_reply(*client)) != NULL;
+             replies_count++) {
+            is_redirected |= redis_reply_has_code(reply, "MOVED ASK");
+            freeReplyObject(reply);
+        }
+        if (replies_count == count) {
+            return is_redirected && serves_its_slots(*client);
+        }
+        redis_client_free(*client);
+        *client = NULL;
+    }
+    return false;
 }

@@ -93,8 +93,9 @@ static void request_sync(struct source_link *link)
         freeReplyObject(redis_client_command(client, "REPLCONF rdb-only 1"));
     } else if (is_first) {
         redisReply *info = redis_client_command(client, "INFO cluster");
-        link->status.is_standalone =
-            redis_reply_info_field(info, "cluster_enabled", text, sizeof(text)) && text[0] == '0';
+        bool is_known = redis_reply_info_field(info, "cluster_enabled", text, sizeof(text));
+        link->status.is_standalone = is_known && text[0] == '0';
+        link->status.is_cluster = is_known && text[0] != '0';
         freeReplyObject(info);
     }
     snprintf(text, sizeof(text), "%" PRIu64, link->status.offset + 1);
@@ -173,8 +174,7 @@ static void on_ringfort(struct source_link *link)
 
 static void on_refused(struct source_link *link, const char *error)
 {
-    bool is_temporary =
-        redis_error_is_temporary(error) || redis_error_has_code(error, "NOMASTERLINK");
+    bool is_temporary = source_error_is_temporary(error);
     if (link->status.is_ringfort) {
         disconnect(link, SOURCE_LINK_FAILED, "the server refused SYNC (%s)", error);
         return;

@@ -33,6 +33,7 @@ struct source_link_status {
     uint64_t snapshot_received_size;
     int64_t clock_lead_ms; /* Of the source's clock over this machine's; 0 if that is unknown. */
     bool is_standalone;    /* INFO has shown that the source is not part of a Redis Cluster. */
+    bool is_cluster;       /* INFO has shown that it is. */
     bool is_ringfort;      /* The source has a snapshot, but no replication stream to follow. */
 };
 

@@ -5,6 +5,8 @@
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/packed.h"
 
+#include <ctype.h>
+
 enum opcode {
     OPCODE_RAM_LRU = 0x6b,      /* In Redis Enterprise: a hint for moving the next key to flash. */
     OPCODE_TEMPLATE = 0xf2,     /* In Redis. */
@@ -432,8 +434,9 @@ static bool read_record(struct rdb_file *file, uint8_t opcode, struct rdb_record
     }
     if (opcode == OPCODE_MODULE_DATA) {
         record->kind = RDB_RECORD_MODULE_DATA;
-        record->reason = arena_printf(&file->arena, "the data of the module %s is not supported",
-                                      skip_module(file));
+        record->reason =
+            arena_printf(&file->arena, "the module %s has data outside of keys, which is left out",
+                         skip_module(file));
         return true;
     }
     record->key = rdb_read_string(&file->input, &(struct rdb_text){0});
@@ -450,15 +453,30 @@ static bool read_record(struct rdb_file *file, uint8_t opcode, struct rdb_record
     return read_value(file, &file->input, record);
 }
 
+/* A diskless transfer ends with 40 hexadecimal digits, which redis-cli cannot remove from a pipe.
+ */
+static bool is_transfer_mark(struct bytes rest)
+{
+    enum { MARK_SIZE = 40 };
+    bool is_mark = rest.size == MARK_SIZE;
+
+    for (size_t i = 0; is_mark && i < rest.size; i++) {
+        is_mark = isxdigit(rest.data[i]) != 0;
+    }
+    return is_mark;
+}
+
 static void read_end(struct rdb_file *file)
 {
     size_t expected = file->version >= CRC_VERSION_MIN ? CRC_SIZE : 0;
     size_t left = reader_left(&file->input.reader);
 
-    if (left != expected) {
-        file->error = left < expected
-                          ? "it is truncated: the checksum is missing"
-                          : "it is damaged, or is an append-only file: data follows the checksum";
+    if (left < expected) {
+        file->error = "it is truncated: the checksum is missing";
+    } else if (left > expected &&
+               !is_transfer_mark((struct bytes){file->bytes.data + rdb_file_offset(file) + expected,
+                                                left - expected})) {
+        file->error = "it is damaged, or is an append-only file: data follows the checksum";
     }
 }
 

@@ -155,20 +155,41 @@ static int64_t destination_database(const struct replicated *write)
     return index != 0 && bytes_to_i64(write->argv[index], &database) ? database : -1;
 }
 
+/* Return true for the commands of arrays, vector sets and the common modules. They change only
+ * values that Ringfort cannot hold, so the other keys stay right without them. */
+static bool is_for_foreign_type(struct bytes name)
+{
+    const uint8_t *dot = name.size == 0 ? NULL : memchr(name.data, '.', name.size);
+
+    if (dot != NULL) {
+        return command_has_word("json bf cf cms topk tdigest ts ft",
+                                (struct bytes){name.data, (size_t)(dot - name.data)});
+    }
+    return command_has_word("arset armset ardel ardelrange arinsert arring arseek "
+                            "vadd vrem vsetattr",
+                            name);
+}
+
 struct replicated replication_stream_classify(const struct replication_stream *stream,
                                               uint64_t database, struct bytes *argv, uint32_t argc)
 {
     const struct command *command = command_find_called(&stream->index, argv, argc);
-    struct replicated out = {
-        REPLICATED_UNSUPPORTED,        command, database, argv, argc, stream->offset,
-        "the command is not supported"};
+    struct replicated out = {REPLICATED_FATAL,
+                             command,
+                             database,
+                             argv,
+                             argc,
+                             stream->offset,
+                             "the command is not supported, and may have changed any key"};
 
-    if (bytes_equal_nocase(argv[0], "SWAPDB")) {
-        out.kind = REPLICATED_FATAL;
-    } else if (bytes_equal_nocase(argv[0], "RESTORE-ASKING")) {
-        out.kind = REPLICATED_FATAL;
-        out.reason = "the source cluster is moving slots, which an import cannot follow";
-    } else if (command == NULL || !command_arity_fits(command, out.argc)) {
+    /* An atomic move replicates CLUSTER SYNCSLOTS, and CLUSTER FLUSHSLOT or TRIMSLOTS. */
+    if (command_has_word("restore-asking cluster trimslots", argv[0])) {
+        out.reason = REPLICATED_MOVING_SLOTS;
+    } else if (is_for_foreign_type(argv[0])) {
+        out.kind = REPLICATED_UNSUPPORTED;
+        out.reason = "the command is not supported";
+    } else if (command == NULL || !command_arity_fits(command, out.argc) ||
+               bytes_equal_nocase(argv[0], "SWAPDB")) {
         out.command = NULL;
     } else if (command_has_word("function script", argv[0])) {
         out.kind = REPLICATED_SCRIPTING;
@@ -178,6 +199,7 @@ struct replicated replication_stream_classify(const struct replication_stream *s
         out.database = 0;
     } else if (database >= OPTIONS_DATABASES_COUNT ||
                destination_database(&out) >= OPTIONS_DATABASES_COUNT) {
+        out.kind = REPLICATED_UNSUPPORTED;
         out.reason = "only databases 0 to 15 exist";
     } else if (bytes_equal_nocase(argv[0], "FLUSHDB")) {
         out.kind = REPLICATED_FLUSH;

@@ -8,12 +8,14 @@
 #include "redis/resp/parser.h"
 #include "redis/resp/spec.h"
 
+#define REPLICATED_MOVING_SLOTS "the source cluster is moving slots, which an import cannot follow"
+
 enum replicated_kind {
     REPLICATED_WRITE,       /* It can be part of a transaction. */
     REPLICATED_FLUSH,       /* FLUSHDB or FLUSHALL. */
     REPLICATED_SCRIPTING,   /* A subcommand of FUNCTION or SCRIPT. */
-    REPLICATED_UNSUPPORTED, /* Ringfort lacks the command or its database. */
-    REPLICATED_FATAL,       /* It is unsupported, and later commands would reach the wrong keys. */
+    REPLICATED_UNSUPPORTED, /* Ringfort lacks the type of its keys, or their database. */
+    REPLICATED_FATAL,       /* It cannot be applied, and may have changed any key. */
 };
 
 struct replicated {

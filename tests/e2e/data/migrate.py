@@ -3,6 +3,7 @@
 The files in recorded/ stand in for newer servers. --long adds a case that suspends a node."""
 
 import ast
+import contextlib
 import os
 import signal
 import socket
@@ -177,6 +178,16 @@ def a_file_is_imported_only_if_it_is_intact(world):
     wait_until(lambda: bulk_keys(world.cluster[1]) >= 13, "the small keys of every type were written in batches")
     with world.cluster[2].connect(60) as client:
         wait_until(lambda: client.call("FCALL", "one", 0) == 7, "the function runs")
+
+
+def a_piped_file_with_an_idle_module_is_complete(world):
+    module = b"\xf7\x81" + bytes(8) + b"\x02\x01\x00"  # It is named AAAAAAAAA, and has saved nothing.
+    data = b"REDIS0010" + module + b"\x00\x01k\x01v\xff" + bytes(8)
+    mark = b"0123456789abcdef0123" * 2
+    world.clear()
+    for rest in mark[1:], mark + b"0", encode("SET", "k", "v" * 13):
+        world.expect(1, ["data follows the checksum"], world.file(data + rest))
+    world.expect(0, ["warning: the module AAAAAAAAA", "Imported 1 keys"], world.file(data + mark))
 
 
 def an_export_of_the_imported_keys_equals_the_source(world):
@@ -357,8 +368,89 @@ def a_stream_that_cannot_be_followed_stops_the_import(world):
         check(text in read_text(world.log) and "Sanitizer" not in read_text(world.log), read_text(world.log))
 
 
+def a_command_with_unknown_effects_stops_the_import(world):
+    for command, text in (
+        (("CLUSTER", "SYNCSLOTS", "ESTABLISH"), "moving slots"),
+        (("cluster", "flushslot", 1), "moving slots"),
+        (("TRIMSLOTS", "RANGES", 1, 0, 9), "moving slots"),
+        (("RESTORE-ASKING", "k", 0, "v"), "moving slots"),
+        (("INVENTED", 2, "a", "b"), "may have changed any key"),
+        (("MODULE.WRITE", "k"), "may have changed any key"),
+        (("SET", "k"), "may have changed any key"),
+    ):
+        world.clear()
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            process, link, _, _ = send_stream(world, listener, b"REDIS0010\xff" + bytes(8), [command])
+        with link:
+            check_equal(process.wait(120), 1, f"the exit status after {command}")
+        check(text in read_text(world.log), read_text(world.log))
+        check_equal(contents(world.cluster[1].port), {}, f"the keys behind {command}")
+
+
+@contextlib.contextmanager
+def redis_cluster(world):
+    """Yield the worlds of a primary that has all slots, of its replica, and of a primary that has none."""
+    options = "--cluster-enabled yes --repl-diskless-sync-delay 0 --bind-source-addr 127.0.0.1".split()
+    with contextlib.ExitStack() as stack:
+        nodes = []
+        for name in "owner", "replica", "other":
+            process, port = start_redis(os.path.join(world.cluster.root, name), *options)
+            stack.callback(stop, process)
+            nodes.append(World(world.cluster, port))
+        owner, replica, _ = nodes
+        owner.write(("CLUSTER", "ADDSLOTSRANGE", 0, 16383))
+        for node in nodes[1:]:
+            node.write(("CLUSTER", "MEET", "127.0.0.1", owner.port, owner.port + 100))
+        for node in nodes:
+            wait_until(lambda node=node: b"state:ok" in node.redis.call("CLUSTER", "INFO"), "the nodes have met")
+        replica.write(("CLUSTER", "REPLICATE", owner.redis.call("CLUSTER", "MYID")))
+        wait_until(lambda: b"link_status:up" in replica.redis.call("INFO", "replication"), "the replica follows")
+        yield nodes
+
+
+def a_cluster_is_followed_until_a_slot_leaves(world):
+    world.clear()
+    with redis_cluster(world) as (owner, replica, other), world.cluster[1].connect(60) as target:
+        process = replica.follow()
+        served(target, "SET", "list", "in the way")  # The import must then read the key from the replica.
+        owner.write(("SET", "brief", 1), ("DEL", "brief"), ("RPUSH", "list", "a"))
+        wait_until(lambda: target.call("LRANGE", "list", 0, -1) == [b"a"], lambda: read_text(world.log))
+        check_equal(stop(process), 0, f"the status after: {read_text(world.log)}")
+
+        process = owner.follow("--overwrite")
+        slot = owner.redis.call("CLUSTER", "KEYSLOT", "list")
+        other.write(("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.redis.call("CLUSTER", "MYID")))
+        migrating = ("CLUSTER", "SETSLOT", slot, "MIGRATING", other.redis.call("CLUSTER", "MYID"))
+        wait_until(lambda: owner.redis.call(*migrating) == "OK", "the owner knows the other primary")
+        owner.write(("MIGRATE", "127.0.0.1", other.port, "list", 0, 60000))
+        check_equal(process.wait(120), 1, "the status after the move")
+        check("moving slots" in read_text(world.log), read_text(world.log))
+        check_equal(served(target, "KEYS", "*"), [b"list"], "the keys")
+
+
+def send_stream(world, listener, snapshot, commands):
+    """Start an import, and send it `snapshot`, `commands` and a write of the key `last`. Return the process, the
+    connection, its reader and the size of the stream."""
+    open(world.log, "wb").close()
+    process = spawn(world.command("--follow", f"redis://127.0.0.1:{listener.getsockname()[1]}"), world.log)
+    listener.settimeout(60)
+    link = listener.accept()[0]
+    reader = Reader(link.makefile("rb"))
+    while reader.read()[0] != b"PSYNC":
+        link.sendall(b"+OK\r\n")
+    stream = b"".join(encode(*command) for command in [*commands, ("SET", "last", 1)])
+    link.sendall(b"+FULLRESYNC %s 0\r\n$%d\r\n%s" % (b"a" * 40, len(snapshot), snapshot) + stream)
+    return process, link, reader, len(stream)
+
+
 def answer_dump(listener, payload, offset):
-    """Accept the import's second connection, and answer its request for the copy of one key."""
+    """Answer the import's request for the copy of one key, after the errors of a failover."""
+    for error in b"CLUSTERDOWN The cluster is down", b"MOVED 1 127.0.0.1:1":
+        with listener.accept()[0] as link:
+            reader = Reader(link.makefile("rb"))
+            while (name := reader.read()[0]) != b"EXEC":
+                link.sendall(b"-%s\r\n" % error if name == b"DUMP" else b"+OK\r\n")
+            link.sendall(b"-EXECABORT Transaction discarded because of previous errors.\r\n")
     with listener.accept()[0] as link:
         reader = Reader(link.makefile("rb"))
         while reader.read()[0] != b"EXEC":
@@ -372,17 +464,9 @@ def acknowledged_by_import(world, snapshot, commands, dump=None, hangs_up=False)
     import's exit status, and whether it has acknowledged any part of the commands. An import that still needs a copy
     ends only with its link, so the source then `hangs_up`."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        open(world.log, "wb").close()
-        process = spawn(world.command("--follow", f"redis://127.0.0.1:{listener.getsockname()[1]}"), world.log)
-        listener.settimeout(60)
-        link = listener.accept()[0]
-        reader = Reader(link.makefile("rb"))
-        while reader.read()[0] != b"PSYNC":
-            link.sendall(b"+OK\r\n")
-        stream = b"".join(encode(*command) for command in [*commands, ("SET", "last", 1)])
-        link.sendall(b"+FULLRESYNC %s 0\r\n$%d\r\n%s" % (b"a" * 40, len(snapshot), snapshot) + stream)
+        process, link, reader, size = send_stream(world, listener, snapshot, commands)
         if dump is not None:
-            answer_dump(listener, dump, len(stream))
+            answer_dump(listener, dump, size)
     with link, world.cluster[1].connect(60) as client:
         wait_until(lambda: client.call("DEL", "last") == 1, lambda: f"the stream is applied: {read_text(world.log)}")
         link.sendall(encode("SET", "last", 2))  # The import sends its acknowledgement before it applies this.
@@ -507,6 +591,8 @@ def nothing_is_acknowledged_after_a_loss(world):
         (empty, [("FUNCTION", "LOAD", "no library")]),
     ):
         check_equal(acknowledged_by_import(world, snapshot, commands), (3, False), f"the result of {commands}")
+    result = acknowledged_by_import(world, empty, [("JSON.MSET", "a", "$", 1, "b", "$", 2)])
+    check(result == (3, False) and 'key "b"' in read_text(world.log), read_text(world.log))
 
 
 def has_batch(client, node):
@@ -565,6 +651,9 @@ def body():
                     a_server_is_imported_with_a_password_from_disk,
                     the_stream_is_applied_once_across_faults,
                     a_stream_that_cannot_be_followed_stops_the_import,
+                    a_command_with_unknown_effects_stops_the_import,
+                    a_cluster_is_followed_until_a_slot_leaves,
+                    a_piped_file_with_an_idle_module_is_complete,
                     the_snapshots_and_streams_of_newer_servers_are_imported,
                     hashes_with_templates_are_imported,
                     the_hints_of_a_tiered_database_are_skipped,
