@@ -251,6 +251,12 @@ struct chain *chain_new(const struct layers *layers, const struct layer *top, ui
     return chain;
 }
 
+enum location_result chain_new_single(const struct layers *layers, const struct layer *layer,
+                                      struct chain **out)
+{
+    return open_chain(layers, layer, 1 /* depth */, false /* may_lack_base */, out);
+}
+
 enum location_result chain_new_partial(const struct layers *layers, const struct layer *top,
                                        struct chain **out)
 {

@@ -30,6 +30,9 @@ struct chain_losses {
 /* Read the manifests of `top` and of the layers below it, at most `depth` in all. `layers` is
  * borrowed. Return NULL if one is missing or cannot be read. */
 struct chain *chain_new(const struct layers *layers, const struct layer *top, uint64_t depth);
+/* Set `*out` like chain_new for one layer, unless the result says why that is impossible. */
+MUST_CHECK enum location_result chain_new_single(const struct layers *layers,
+                                                 const struct layer *layer, struct chain **out);
 /* Set `*out` like chain_new for all layers, but end the chain above a manifest that is missing or
  * damaged, unless it is that of `top`. A pass treats the rest as an unreadable range. */
 MUST_CHECK enum location_result chain_new_partial(const struct layers *layers,

@@ -125,8 +125,8 @@ static bool put_file(struct layer_writer *writer, uint64_t number, struct buf *c
 {
     char name[LAYER_NAME_SIZE];
     bool is_ok = contents->size == 0 ||
-                 location_put(writer->location, layer_data_name(&writer->name, number, name),
-                              buf_bytes(contents));
+                 location_put_data(writer->location, layer_data_name(&writer->name, number, name),
+                                   buf_bytes(contents));
 
     writer->manifest.files_count += contents->size > 0;
     buf_release(contents);

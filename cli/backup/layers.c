@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/map.h"
 
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -169,14 +170,33 @@ static struct bytes format_latest(int64_t last_ms, int64_t expired_ms, char out[
     return bytes_of(out);
 }
 
+/* rclone deletes LATEST before it renames the new one. If LATEST is absent, its newest draft
+ * therefore stands in for it. Return NULL if there is neither. */
+static const char *find_latest(const struct layers *layers)
+{
+    const char *found = NULL;
+
+    for (size_t i = 0; i < layers->files_count; i++) {
+        const char *file = layers->files[i].name;
+        if (strcmp(file, LATEST) == 0) {
+            return file;
+        }
+        if (fnmatch("LATEST.*.tmp", file, 0) == 0) {
+            found = file;
+        }
+    }
+    return found;
+}
+
 static bool read_latest(struct layers *layers)
 {
+    const char *file = find_latest(layers);
     char again[LATEST_SIZE];
     int64_t last_ms, expired_ms;
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    bool is_ok = location_get(layers->location, LATEST, &text) != LOCATION_FAILED;
+    bool is_ok = file == NULL || location_get(layers->location, file, &text) != LOCATION_FAILED;
     size_t size = text.size;
     buf_put_u8(&text, '\0');
     if (sscanf((char *)text.data, "ringfort-backup 2 %18" SCNd64 " %18" SCNd64, &last_ms,
@@ -414,7 +434,7 @@ bool layers_load(struct layers *layers)
     if (!list_files(layers)) {
         return false;
     }
-    if (layers_have_file(layers, LATEST) && !read_latest(layers)) {
+    if (!read_latest(layers)) {
         return false;
     }
     find_layers(layers);
@@ -527,6 +547,24 @@ bool layers_have_run(const struct layers *layers, int64_t after_ms, int64_t unti
     for (size_t i = 0; i < layers->files_count; i++) {
         if (parse_run(layers->files[i].name, &name) && name.time_ms > after_ms &&
             name.time_ms <= until_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool layers_have_other_key(const struct layers *layers, int64_t time_ms)
+{
+    struct layer_name name;
+
+    for (size_t i = 0; i < layers->files_count; i++) {
+        const char *file = layers->files[i].name;
+        if (fnmatch("*.copy" LOCATION_ENCRYPTED, file, 0) != 0 &&
+            fnmatch("*.partial-copy" LOCATION_ENCRYPTED, file, 0) != 0) {
+            continue;
+        }
+        if (parse_stem(file, &name) && name.time_ms == time_ms &&
+            !parse_copy(layers->location, file, &name)) {
             return true;
         }
     }

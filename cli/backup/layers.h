@@ -108,6 +108,8 @@ const struct layer *layers_replacement(const struct layers *layers, int64_t from
 bool layers_lack(const struct layers *layers, int64_t time_ms);
 /* Return true if a run with a time above `after_ms`, and of at most `until_ms`, has left a file. */
 bool layers_have_run(const struct layers *layers, int64_t after_ms, int64_t until_ms);
+/* Return true if a run of this time has left the copy of a manifest under another key. */
+bool layers_have_other_key(const struct layers *layers, int64_t time_ms);
 /* Return true if the latest complete layer that was written is missing. */
 bool layers_lack_last(const struct layers *layers);
 

@@ -15,6 +15,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <pwd.h>
@@ -53,6 +54,8 @@ struct location {
     char *remote;     /* In rclone's syntax; NULL for a directory. */
     int directory;    /* Open and locked while a directory is written, and otherwise -1. */
     bool has_failed;
+    bool knows_renames, renames; /* Whether the remote can rename a file, once that is known. */
+    uint64_t disk_errors_count;
     struct buf mac_keys; /* LOCATION_MAC_SIZE bytes for each identity in the key file. */
     uint64_t stored_size;
     struct rclone_job *jobs[JOBS_MAX]; /* Oldest first; either all puts or all gets. */
@@ -120,6 +123,11 @@ bool location_is_local(const struct location *location)
     return location->remote == NULL;
 }
 
+uint64_t location_disk_errors_count(const struct location *location)
+{
+    return location->disk_errors_count;
+}
+
 void location_on_wait(struct location *location, void (*on_wait)(void *context), void *context)
 {
     location->on_wait = on_wait;
@@ -128,8 +136,12 @@ void location_on_wait(struct location *location, void (*on_wait)(void *context),
 
 /* ---- rclone ---- */
 
-/* Start `rclone WORDS... PATH`. `words` ends with NULL. The words "--size" and "--count" get the
- * size of `part`, and "--offset" gets its offset. */
+/* rcat reads a shorter input before it uploads it, and can therefore send the checksum that a
+ * bucket with Object Lock demands. */
+#define CUTOFF "--streaming-upload-cutoff"
+
+/* Start `rclone WORDS... PATH`. `words` ends with NULL. The word "--count" gets the size of
+ * `part`, and "--offset" gets its offset. CUTOFF gets a size above that of `input`. */
 static struct rclone_job *job_start(const struct location *location, const char *verb,
                                     const char *const *words, struct location_part part,
                                     struct bytes input)
@@ -137,6 +149,7 @@ static struct rclone_job *job_start(const struct location *location, const char 
     const char *name = part.name;
     struct rclone_job *job = mem_alloc_zero(1, sizeof(*job));
     bool has_separator = name[0] == '\0' || strchr(":/", strchr(location->remote, '\0')[-1]);
+    bool has_operand = false;
     size_t count = 0;
 
     job->verb = verb;
@@ -149,13 +162,19 @@ static struct rclone_job *job_start(const struct location *location, const char 
     job->argv[count++] = "rclone";
     for (; *words != NULL; words++) {
         job->argv[count++] = *words;
-        if (strcmp(*words, "--size") == 0 || strcmp(*words, "--count") == 0) {
+        has_operand |= strcmp(*words, "--") == 0;
+        if (strcmp(*words, CUTOFF) == 0) {
+            snprintf(job->size, sizeof(job->size), "%zuB", input.size + 1);
+            job->argv[count++] = job->size;
+        } else if (strcmp(*words, "--count") == 0) {
             job->argv[count++] = job->size;
         } else if (strcmp(*words, "--offset") == 0) {
             job->argv[count++] = job->offset;
         }
     }
-    job->argv[count++] = "--";
+    if (!has_operand) {
+        job->argv[count++] = "--";
+    }
     job->argv[count++] = job->path;
     ASSERT(count < ARRAY_COUNT(job->argv));
     child_init(&job->child, input);
@@ -341,6 +360,30 @@ static const char *first_variable(const char *name, const char *other_name)
     return value != NULL && value[0] != '\0' ? value : getenv(other_name);
 }
 
+/* Remove the variables that would change what rclone prints, which files it sees, or whether it
+ * writes them. Those that say how to reach a store stay. */
+static void remove_rclone_preferences(void)
+{
+    static const char PATTERN[] =
+        "RCLONE_@(PROGRESS*|VERBOSE|QUIET|STATS*|LOG_FILE*|SYSLOG*|DUMP*|HUMAN_READABLE|RC|RC_*|"
+        "METRICS_*|DRY_RUN|INTERACTIVE|ERROR_ON_NO_TRANSFER|"
+        "EXCLUDE*|INCLUDE*|FILTER*|FILES_FROM*|HASH_FILTER|METADATA_@(EXCLUDE|INCLUDE|FILTER)*|"
+        "@(MIN|MAX)_@(AGE|SIZE|DEPTH)|DELETE_EXCLUDED|"
+        "IGNORE_*|IMMUTABLE|UPDATE|NO_CHECK_DEST|BACKUP_DIR|SUFFIX*|@(COMPARE|COPY)_DEST|NAME_"
+        "TRANSFORM|"
+        "HEAD|TAIL|DISCARD|SEPARATOR|CSV|ABSOLUTE|RECURSIVE|DIRS_ONLY|SIZE)=*";
+    char name[NAME_MAX + 1];
+
+    for (size_t i = 0; environ[i] != NULL; i++) {
+        size_t size = strcspn(environ[i], "=");
+        if (size < sizeof(name) && fnmatch(PATTERN, environ[i], FNM_EXTMATCH) == 0) {
+            snprintf(name, sizeof(name), "%.*s", (int)size, environ[i]);
+            (void)unsetenv(name);
+            i = SIZE_MAX; /* The array has changed, so the search begins again. */
+        }
+    }
+}
+
 /* The user may have set RCLONE_* variables, which flags would override. The settings are therefore
  * passed as variables too, and only where none exists. */
 static bool prepare_rclone(const struct location *location, bool is_s3)
@@ -364,6 +407,7 @@ static bool prepare_rclone(const struct location *location, bool is_s3)
     char error[REDACT_SIZE];
     struct child child;
 
+    remove_rclone_preferences();
     for (size_t i = 0; i < ARRAY_COUNT(settings); i++) {
         if (settings[i][1] != NULL) {
             (void)setenv(settings[i][0], settings[i][1], false /* replaces */);
@@ -394,15 +438,21 @@ static bool parse_name(struct location *location)
                                    "credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
         }
         location->remote = arena_printf(&location->arena, ":s3:%s", bucket);
-    } else if (strncmp(name, "rclone:", strlen("rclone:")) == 0 &&
-               strlen(name) > strlen("rclone:")) {
-        location->remote = arena_printf(&location->arena, "%s", name + strlen("rclone:"));
+    } else if (strncmp(name, "rclone:", strlen("rclone:")) == 0) {
+        const char *remote = name + strlen("rclone:");
+        /* rclone would take anything else for a local path. Parameters follow a comma. */
+        if (strchr(remote, ':') == NULL || strcspn(remote, "/\\") < strcspn(remote, ":,")) {
+            return location_report(location, "the location must have the form rclone:REMOTE:PATH, "
+                                             "with a colon after the name of the remote");
+        }
+        location->remote = arena_printf(&location->arena, "%s", remote);
     } else if (name[strcspn(name, ":/")] == ':' && strstr(name, "://") != NULL) {
         return location_report(location,
                                "the location must be a directory, s3://BUCKET/PATH or "
                                "rclone:REMOTE:PATH, not '%.*s://...'",
                                (int)strcspn(name, ":"), name);
     }
+    location->knows_renames = name[0] == 's';
     return location->remote == NULL || prepare_rclone(location, name[0] == 's');
 }
 
@@ -567,9 +617,52 @@ static bool wait_for_puts(struct location *location, unsigned count)
     return !location->has_failed;
 }
 
-bool location_put(struct location *location, const char *name, struct bytes contents)
+static struct rclone_job *start_put(struct location *location, const char *name,
+                                    struct bytes contents)
 {
-    static const char *const WORDS[] = {"rcat", "--size", NULL};
+    static const char *const WORDS[] = {"rcat", CUTOFF, NULL};
+
+    return job_start(location, "write", WORDS, (struct location_part){.name = name}, contents);
+}
+
+/* Set location->renames. An object store cannot rename, and stores a file whole or not at all. A
+ * file server can, and keeps what it has received of an interrupted upload. */
+static bool ask_for_renames(struct location *location)
+{
+    static const char *const WORDS[] = {"backend", "features", NULL};
+    const struct location_part all = {"", .size = LOCATION_WHOLE_SIZE_MAX};
+    struct buf text;
+
+    if (location->remote == NULL || location->knows_renames) {
+        return true;
+    }
+    buf_init(&text, SIZE_MAX);
+    location->knows_renames =
+        job_finish(location, job_start(location, "write to", WORDS, all, (struct bytes){0}), &text);
+    buf_put_u8(&text, '\0');
+    location->renames = strstr((const char *)text.data, "\"Move\": true") != NULL;
+    buf_release(&text);
+    return location->knows_renames;
+}
+
+/* Two backups may write LATEST at once, so each draft has a name of its own. */
+static bool put_and_rename(struct location *location, const char *name, struct bytes contents)
+{
+    char draft[NAME_MAX + 1], path[PATH_MAX];
+
+    snprintf(draft, sizeof(draft), "%s.%" PRId64 "-%d.tmp", name, clock_unix_ms(), (int)getpid());
+    struct rclone_job *job = start_put(location, draft, contents);
+    memcpy(path, job->path, sizeof(path));
+    const char *const words[] = {"moveto", "--ignore-times", "--", path, NULL};
+    return job_finish(location, job, NULL) &&
+           job_finish(location,
+                      job_start(location, "write", words, (struct location_part){.name = name},
+                                (struct bytes){0}),
+                      NULL);
+}
+
+static bool put(struct location *location, const char *name, struct bytes contents, bool renames)
+{
     bool is_ok = wait_for_puts(location, JOBS_MAX - 1);
     struct buf encrypted;
 
@@ -578,10 +671,10 @@ bool location_put(struct location *location, const char *name, struct bytes cont
         is_ok = run_age(location, "--encrypt", name, contents, &encrypted) == LOCATION_OK;
         contents = buf_bytes(&encrypted);
     }
-    if (is_ok && location->remote != NULL) {
-        const struct location_part part = {name, .size = contents.size};
-        location->jobs[location->jobs_count++] =
-            job_start(location, "write", WORDS, part, contents);
+    if (is_ok && renames) {
+        is_ok = put_and_rename(location, name, contents);
+    } else if (is_ok && location->remote != NULL) {
+        location->jobs[location->jobs_count++] = start_put(location, name, contents);
     } else if (is_ok) {
         is_ok = put_in_directory(location, name, contents);
     }
@@ -589,6 +682,17 @@ bool location_put(struct location *location, const char *name, struct bytes cont
     location->has_failed = !is_ok;
     buf_release(&encrypted);
     return is_ok;
+}
+
+bool location_put(struct location *location, const char *name, struct bytes contents)
+{
+    location->has_failed = location->has_failed || !ask_for_renames(location);
+    return put(location, name, contents, location->renames);
+}
+
+bool location_put_data(struct location *location, const char *name, struct bytes contents)
+{
+    return put(location, name, contents, false /* renames */);
 }
 
 bool location_sync(struct location *location)
@@ -602,11 +706,16 @@ bool location_sync(struct location *location)
 
 void location_create_bucket(struct location *location)
 {
-    static const char *const WORDS[] = {"mkdir", "--s3-no-check-bucket=false", NULL};
+    static const char *const WORDS[] = {"mkdir", NULL};
+    static const char VARIABLE[] = "RCLONE_S3_NO_CHECK_BUCKET";
 
     if (location->remote != NULL) {
+        /* Some releases of rclone ignore a flag that would restore the default. */
+        const char *setting = arena_printf(&location->arena, "%s", getenv(VARIABLE));
+        (void)setenv(VARIABLE, "false", true /* replaces */);
         struct rclone_job *job = job_start(location, "create", WORDS,
                                            (struct location_part){.name = ""}, (struct bytes){0});
+        (void)setenv(VARIABLE, setting, true /* replaces */);
         (void)job_wait(location, job, clock_now_ms());
         job_free(job);
     }
@@ -769,6 +878,7 @@ static bool get_from_directory(struct location *location, struct location_part p
         open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK); /* A FIFO must not block. */
     bool is_ok = file >= 0 && file_read(file, part.offset, part.size, out);
     if (!is_ok) {
+        location->disk_errors_count += errno == EIO || errno == EBADMSG || errno == EUCLEAN;
         (void)fail(location, "read", part.name, strerror(errno));
     }
     if (file >= 0) {

@@ -63,6 +63,8 @@ const struct location_options *location_options(const struct location *location)
 const char *location_path(const struct location *location);
 /* Return true for a local directory. */
 bool location_is_local(const struct location *location);
+/* Return how many reads of a directory have failed because the disk has lost the data. */
+uint64_t location_disk_errors_count(const struct location *location);
 /* Call `on_wait` about once per second while a remote is slow. NULL ends that. */
 void location_on_wait(struct location *location, void (*on_wait)(void *context), void *context);
 /* Print "ringfort SUBCOMMAND: " and a line to standard error. Return false. */
@@ -91,6 +93,10 @@ void location_create_bucket(struct location *location);
 /* Begin to store a file, which replaces any of that name. Wait while too many are in progress.
  * Return false if this file or an earlier one has failed. */
 MUST_CHECK bool location_put(struct location *location, const char *name, struct bytes contents);
+/* Like location_put, for a file that is read only if a later one refers to it. A remote may keep a
+ * part of it after a failure. */
+MUST_CHECK bool location_put_data(struct location *location, const char *name,
+                                  struct bytes contents);
 /* Return the bytes that all calls of location_put have added, as a listing counts them. */
 uint64_t location_stored_size(const struct location *location);
 /* Wait until all files of location_put are durable. Return false if one has failed. */

@@ -352,24 +352,25 @@ enum location_result manifest_get(struct location *location, const struct layer 
     return result;
 }
 
-bool manifest_check_files(struct location *location, const struct layer *layer,
-                          const struct manifest *manifest)
+enum location_result manifest_check_files(struct location *location, const struct layer *layer,
+                                          const struct manifest *manifest)
 {
     char name[LAYER_NAME_SIZE];
     struct manifest copy;
     struct arena arena;
 
     if (manifest->is_from_copy || manifest->fields[MANIFEST_TAG_HAS_COPY].size == 0) {
-        return !manifest->is_from_copy;
+        return manifest->is_from_copy ? LOCATION_DAMAGED : LOCATION_OK;
     }
     if (layer->copy == NULL) {
-        return location_report_file(location, layer_copy_name(location, &layer->name, name),
-                                    "is missing");
+        (void)location_report_file(location, layer_copy_name(location, &layer->name, name),
+                                   "is missing");
+        return LOCATION_DAMAGED;
     }
     arena_init(&arena, 64 * 1024);
-    bool is_intact = get_file(location, layer, layer->copy, &arena, &copy) == LOCATION_OK;
+    enum location_result result = get_file(location, layer, layer->copy, &arena, &copy);
     arena_release(&arena);
-    return is_intact;
+    return result;
 }
 
 /* ---- Summaries ---- */

@@ -102,10 +102,11 @@ MUST_CHECK bool manifest_put(struct location *location, const struct layer_name 
  * failure, and for using the copy. */
 MUST_CHECK enum location_result manifest_get(struct location *location, const struct layer *layer,
                                              struct arena *arena, struct manifest *manifest);
-/* Return true if all files that were written for the manifest of a layer are intact. `manifest` is
+/* Check all files that were written for the manifest of a layer. `manifest` is
  * from manifest_get, and the damage that it has not printed is printed. */
-MUST_CHECK bool manifest_check_files(struct location *location, const struct layer *layer,
-                                     const struct manifest *manifest);
+MUST_CHECK enum location_result manifest_check_files(struct location *location,
+                                                     const struct layer *layer,
+                                                     const struct manifest *manifest);
 /* Get the summary of a manifest. Return false if it has none. */
 MUST_CHECK bool manifest_summary(const struct manifest *manifest, struct layer_summary *summary);
 /* Return the encoded summaries of earlier layers, borrowed from a manifest. */

@@ -10,19 +10,14 @@ enum { SHARE_SIZE = 8 << 20, SHARE_LAYERS = 2, PERIOD_MAX = 1024 };
 static enum location_result read_layer(const struct layers *layers, const struct layer *layer,
                                        struct progress *progress)
 {
-    struct chain *chain = chain_new(layers, layer, 1 /* depth */);
-    struct manifest manifest;
-    struct arena arena;
+    struct chain *chain = NULL;
+    enum location_result result = chain_new_single(layers, layer, &chain);
 
-    if (chain != NULL) {
-        enum location_result result = chain_check(chain, NULL, progress);
-        chain_free(chain);
-        return result;
+    if (result == LOCATION_OK) {
+        result = chain_check(chain, NULL, progress);
     }
-    arena_init(&arena, 4096);
-    bool is_damaged = manifest_get(layers->location, layer, &arena, &manifest) == LOCATION_DAMAGED;
-    arena_release(&arena);
-    return is_damaged ? LOCATION_DAMAGED : LOCATION_FAILED;
+    chain_free(chain);
+    return result;
 }
 
 static enum read_back_result read_layers(struct read_back *state, const struct layer **unread,
