@@ -56,7 +56,10 @@ def words_of(argument, path, target):
         children = [children[target[len(path)] if is_on_path and path != target else 0]]
     words = words_of_all(children, path, target)
     if not children and argument["type"] != b"pure-token":
-        words = [b"return 1" if argument["name"] == b"script" else None]
+        is_chosen = argument["type"] in TEXT_TYPES or path[: len(target)] == target
+        words = [None if is_chosen else b"1"]  # A timeout of 0 would block for ever.
+        if argument["name"] == b"script":
+            words = [b"return 1"]
     token = [argument["token"]] if "token" in argument else []
     if path != target:
         return token + words
@@ -97,7 +100,7 @@ def fill_list(shape, item):
 
 
 def fill_large(item):
-    return 1, encode(b"\x80" * VALUE_BYTES)[len(b"*1\r\n") :]
+    return 1, encode(*(word or b"\x80" * VALUE_BYTES for word in item))[len(b"*1\r\n") :]
 
 
 def table_of(connection):
