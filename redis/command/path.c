@@ -144,12 +144,14 @@ static bool expects_pages(const struct invocation *in)
                                                   .key = in->key});
 }
 
-/* Return true if a read of a collection has so many arguments that it needs time slices anyway. */
+/* Return true if a read of a collection has so many or such long arguments that it needs time
+ * slices anyway. */
 static bool is_long_read(const struct invocation *in)
 {
-    enum { ARGUMENTS_MAX = 64 * 1024 };
+    enum { ARGUMENTS_MAX = 64 * 1024, REQUEST_SIZE_MAX = 16 * 1024 * 1024 };
 
-    return in->argc > ARGUMENTS_MAX && has_default_options(in) && has_transaction_quorums(in);
+    return (in->argc > ARGUMENTS_MAX || in->session->input.request_size > REQUEST_SIZE_MAX) &&
+           has_default_options(in) && has_transaction_quorums(in);
 }
 
 /* Return true if a transaction gives a write just what it asks for. A transaction always syncs,

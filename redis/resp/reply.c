@@ -129,6 +129,9 @@ void reply_error_printf(struct reply *reply, const char *format, ...)
 void reply_error_with_argument(struct reply *reply, const char *before, struct bytes argument,
                                const char *after)
 {
+    enum { QUOTED_SIZE_MAX = 64 * 1024 };
+
+    argument.size = MIN(argument.size, (size_t)QUOTED_SIZE_MAX);
     const uint8_t *zero = argument.size == 0 ? NULL : memchr(argument.data, '\0', argument.size);
     struct buf text;
 

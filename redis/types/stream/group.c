@@ -1,5 +1,6 @@
 #include "redis/types/stream/group.h"
 
+#include "quorum/record/key.h"
 enum { VARINT_SIZE_MAX = 10, PREFIX_SIZE_MAX = 1 + VARINT_SIZE_MAX + 1 };
 /* Marking a consumer as seen is a replicated write, too costly for every poll. */
 enum { SEEN_RESOLUTION_MS = 1000 };
@@ -189,6 +190,7 @@ bool group_find(struct stream *stream, struct bytes name, struct group *group)
 /* Return a client's string as errors quote it: up to its first NUL. */
 static const char *quoted(const struct stream *stream, struct bytes text)
 {
+    text.size = MIN(text.size, (size_t)KEY_USER_MAX); /* A group's name can have 64 MB. */
     return arena_printf(data_arena(stream->call), "%.*s", (int)text.size,
                         text.size == 0 ? "" : (const char *)text.data);
 }
