@@ -295,10 +295,11 @@ static void begin_long_change(struct invocation *in, bool subscribes)
 bool pubsub_is_long_change(const struct session *session, const struct command *command,
                            uint32_t argc)
 {
-    enum { SHORT_COUNT_MAX = 8 * 1024 };
+    enum { SHORT_COUNT_MAX = 8 * 1024, SHORT_SIZE_MAX = 8 * 1024 * 1024 };
     bool ends_all = command->run == run_unsubscribe && argc == 1;
 
-    return (ends_all ? session->subscriptions.counts[command->variant] : argc) > SHORT_COUNT_MAX;
+    return (ends_all ? session->subscriptions.counts[command->variant] : argc) > SHORT_COUNT_MAX ||
+           session->input.request_size > SHORT_SIZE_MAX;
 }
 
 static enum run change_subscriptions(struct invocation *in, bool subscribes)

@@ -1,6 +1,7 @@
 #include "redis/types/stream/group.h"
 
 #include "quorum/record/key.h"
+
 enum { VARINT_SIZE_MAX = 10, PREFIX_SIZE_MAX = 1 + VARINT_SIZE_MAX + 1 };
 /* Marking a consumer as seen is a replicated write, too costly for every poll. */
 enum { SEEN_RESOLUTION_MS = 1000 };
