@@ -14,6 +14,7 @@
 #include "tests/sim/check/caches.h"
 #include "tests/sim/check/check.h"
 #include "tests/sim/check/consensus.h"
+#include "tests/sim/check/due.h"
 #include "tests/sim/check/hot_keys.h"
 #include "tests/sim/check/idle.h"
 #include "tests/sim/check/messages.h"
@@ -350,6 +351,12 @@ static void settle(struct sim *sim)
         }
         if (sim->now_ns >= until_ns && !sim->is_overdue) {
             sim->is_overdue = true; /* Some excuses apply only now. */
+            /* Excuse: After a silent loss, the limit also waits until a jump of the clocks is
+             * confirmed. Until then, a comparison cannot tell a lost value with a TTL from one that
+             * has expired. */
+            if (sim->swarm.faults[FAULT_SILENT_LOSS] && due_unconfirmed_ms(sim) > 0) {
+                until_ns += (due_unconfirmed_ms(sim) + max_ms) * NS_PER_MS;
+            }
             continue;
         }
         if (sim->now_ns >= until_ns) {

@@ -127,3 +127,17 @@ bool expiries_are_indexed(struct sim *sim, char *detail, size_t detail_size)
     arena_release(&arena);
     return indexed;
 }
+
+uint64_t due_unconfirmed_ms(const struct sim *sim)
+{
+    int64_t longest_ms = 0;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        const struct keyspace *keyspace = core == NULL ? NULL : node_keyspace(core);
+        if (keyspace != NULL && wall_clock_ms(&keyspace->env) < keyspace->env.now.wall_ms) {
+            longest_ms = MAX(longest_ms, wall_clock_unconfirmed_ms(&keyspace->env));
+        }
+    }
+    return (uint64_t)longest_ms;
+}

@@ -3,6 +3,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 struct sim;
 
@@ -11,3 +12,5 @@ struct sim;
  * Likewise, the hash fields whose TTL has ended must be gone, and the others must have an entry.
  * Otherwise describe a difference in `detail`. */
 bool expiries_are_indexed(struct sim *sim, char *detail, size_t detail_size);
+/* Return the ms for which some node will still keep values that have expired by its wall clock. */
+uint64_t due_unconfirmed_ms(const struct sim *sim);
