@@ -1,6 +1,6 @@
 """Collects the facts of a run, which report.json holds and report.html shows.
 
-docs/operating/chaos-testing.md describes the fields. Times are seconds since the run began.
+docs/reference/chaos.md describes the fields. Times are seconds since the run began.
 """
 
 import datetime

@@ -1,4 +1,4 @@
-"""Reads and checks partition scripts. docs/operating/chaos-testing.md describes the language.
+"""Reads and checks partition scripts. docs/reference/chaos.md describes the language.
 
 read_plan() turns the text of a script into a Plan, which is a flat list of steps with their nodes resolved. To find
 steps in an impossible order, it follows the state of the cluster from line to line. It starts nothing: player.py

@@ -1,6 +1,6 @@
 """The workload `monitor`, which checks that no node's verdict is `healthy` while requests keep failing.
 
-docs/operating/monitor.md promises an alert on all members about three seconds after a node's second failure. A *streak*
+docs/reference/status.md promises an alert on all members about three seconds after a node's second failure. A *streak*
 is a series of failures at one node with only short gaps. A `healthy` well inside a streak is a violation:
 
     failures at n2   x x xx x x x xx x x

@@ -100,7 +100,7 @@ static int query_once(const struct status *status, bool may_retry)
         (void)fflush(stdout);
         fprintf(stderr, "ringfort status: waiting does not help: every restart of this host makes "
                         "some keys unavailable, so plan an outage, or see \"When no restart is "
-                        "safe\" in docs/operating/upgrade.md\n");
+                        "safe\" in docs/operating/restart.md\n");
     }
     freeReplyObject(reply);
     redis_client_free(redis);

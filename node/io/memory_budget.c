@@ -9,7 +9,7 @@
 enum {
     MEGABYTE = 1024 * 1024,
     PATH_SIZE = 4200, /* For the path of a cgroup. */
-    /* Fractions of memory-bytes. docs/operating/sizing.md adds them up. */
+    /* Fractions of memory-bytes. docs/reference/resources.md adds them up. */
     CACHE_DIVISOR = 8,
     WRITE_BUFFER_DIVISOR = 64,
     CLIENTS_DIVISOR_MIN = 2,

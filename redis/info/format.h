@@ -1,7 +1,7 @@
 /* redis/info/format.h - the terms and formats that INFO, RF.STATUS, RF.RING and the metrics
  * share.
  *
- * docs/operating/monitor.md lists the member states. Pure and stateless. */
+ * docs/reference/status.md lists the member states. Pure and stateless. */
 #pragma once
 
 #include "redis/host/cluster_view.h"

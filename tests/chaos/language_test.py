@@ -235,7 +235,7 @@ def minutes_must_be_a_duration(ringfort):
 
 
 def the_manual_has_every_line(_):
-    manual = (ROOT / "docs/operating/chaos-testing.md").read_text()
+    manual = (ROOT / "docs/reference/chaos.md").read_text()
     check_equal([word for word in FORMS if f"`{word} " not in manual and f"`{word}`" not in manual], [], "missing")
 
 

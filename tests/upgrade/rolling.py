@@ -58,7 +58,7 @@ def older_program(given):
 
 
 def replace_program(chaos, index, program, action, stop, verify):
-    """Follow docs/operating/upgrade.md for one node. The other nodes must serve while it is down."""
+    """Follow docs/operating/restart.md for one node. The other nodes must serve while it is down."""
     node = chaos.nodes[index]
     run(
         [program, "status", "-h", node.host, "-p", str(node.port), "--check", "restart", "--wait", "60"],

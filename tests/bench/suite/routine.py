@@ -6,7 +6,7 @@ per byte, and `is_complete`. With clients, it also has their `p99`, their `usual
 """
 
 from tests.bench.suite import tables
-from tests.bench.suite.sections import BASELINE, RINGFORT
+from tests.bench.suite.sections import RINGFORT
 from tests.bench.suite.tables import number
 
 WITH_CLIENTS = " with clients"
@@ -35,10 +35,10 @@ def duration(seconds):
     return f"{number(seconds / 3600)} hours" if seconds < 48 * 3600 else f"{number(seconds / 86400)} days"
 
 
-def move_row(run, system, move):
-    alone, beside = figures(run, system, move), figures(run, system, move + WITH_CLIENTS)
+def move_row(run, move):
+    alone, beside = figures(run, RINGFORT, move), figures(run, RINGFORT, move + WITH_CLIENTS)
     return [
-        f"**{move.capitalize()}**" if system == RINGFORT else f"With {run.row(system)['version']}",
+        f"**{move.capitalize()}**",
         number(alone["mb_per_s"]),
         number(beside["mb_per_s"]),
         *(number(alone[name]) for name in ("cpu_s", "loop_s", "written")),
@@ -52,13 +52,7 @@ def moves(run):
     copy, join = figures(run, COPY, "copy"), figures(run, RINGFORT, "join" + WITH_CLIENTS)
     rates = [figures(run, RINGFORT, move + WITH_CLIENTS)["mb_per_s"] for move in MOVES]
     rows = [["`cp` of the files", number(copy["mb_per_s"]), "", number(copy["cpu_s"]), "", "1.0", ""]]
-    rows += [
-        move_row(run, system, move)
-        for move in MOVES
-        for system in (RINGFORT, BASELINE)
-        if has(run, system, move) and has(run, system, move + WITH_CLIENTS)
-    ]
-    is_partial = any(not row["rounds"][0]["is_complete"] for row in run.rows if row["system"] == BASELINE)
+    rows += [move_row(run, move) for move in MOVES]
     header = [
         "Operation",
         "MB/s",
@@ -77,11 +71,7 @@ def moves(run):
             "The CPU time and the bytes written are those without clients. "
             f"With clients, the join took {number(join['cpu_s'])} CPU seconds per GB, "
             f"and wrote {number(join['written'])} bytes per byte. "
-            + (
-                "The older version was stopped early, so its figures lack the later compactions and deletions. "
-                * is_partial
-            )
-            + f"Each figure is from one run. {tables.origin([run])}",
+            f"Each figure is from one run. {tables.origin([run])}",
             "The following times are calculated from the rates with clients, and were not measured at these sizes.",
             tables.table(
                 ["Data that moves", *map(str.capitalize, MOVES)],

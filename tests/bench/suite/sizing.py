@@ -72,7 +72,7 @@ then stores {DATA_GB} GB × {space} × {REPLICAS} = {stored_gb:.0f} GB, or {each
 {GETS:,} + {set_reads:g} × {SETS:,} lookups, or {(GETS + set_reads * SETS) / machines:,.0f} random reads per second, and writes \
 {SETS * VALUE_BYTES * written * REPLICAS / machines / 2**20:.0f} MB/s.
 
-**4. Memory.** The data need not fit in memory, but [its indexes should](#memory-and-files-of-a-large-store). That takes a cache of at most {CACHE_PER_BYTE:.1%} of
+**4. Memory.** The data need not fit in memory, but [its indexes should](../reference/resources.md#memory-and-files-of-a-large-store). That takes a cache of at most {CACHE_PER_BYTE:.1%} of
 {each_gb:.0f} GB. The cache is an eighth of the memory, so a machine needs {memory_gb} GB.
 
 **5. Partitions.** The default of 1,024 [suffices for 100 nodes](#partitions), and this cluster has {(machines + 1) * NODES_PER_MACHINE}.

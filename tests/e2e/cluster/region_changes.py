@@ -1,4 +1,4 @@
-"""Tests the procedures of docs/operating/scale.md that add regions to a cluster and remove them, under load. Every
+"""Tests the procedures of docs/operating/regions.md that add regions to a cluster and remove them, under load. Every
 acknowledged write must survive.
 """
 

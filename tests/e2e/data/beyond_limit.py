@@ -15,7 +15,7 @@ from tests.support.cases import arguments, main, run_steps
 LIMIT = 256 * 1024
 COUNT = 6000  # The elements of each collection. They have 1.5 MB or more.
 SMALL_KEYS = 300  # Of each type, with 3 KB each.
-MANUAL = Path(__file__).parents[3] / "docs/operating/large-workloads.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/large-workloads.md"
 
 # In these commands, m7 stands for element number 7, and a word in angle brackets for one of WORDS.
 # The replies of those that begin with ~ depend on the time or on chance.

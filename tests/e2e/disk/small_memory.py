@@ -21,7 +21,8 @@ VALUE_SIZE = 100_000
 KEYS = 300  # More than a cache holds.
 CONNECTIONS = 80
 GETS = 40  # GETs per connection before it reads any reply: 320 MB in total.
-# The shares of the clients, the cache and the disk reads (docs/operating/sizing.md). How much of them is in use at once
+# The shares of the clients, the cache and the disk reads (docs/reference/resources.md).
+# How much of them is in use at once
 # depends on how fast the replies are read. A node without these limits needs more than 90 MB.
 PEAK_MB_MAX = 128 // 3 + 128 // 8 + 128 // 8
 GROUPS = {  # /proc/self/cgroup, and the limits below /sys/fs/cgroup.

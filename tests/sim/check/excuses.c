@@ -191,7 +191,7 @@ static bool is_deferred_for_long(const struct sim *sim, const struct anomaly *an
 
 #define ERRORS "clients/errors.md"
 #define GUARANTEES "reference/contract.md"
-#define FAILURE_MODES "operating/failure-modes.md"
+#define FAILURE_MODES "reference/failures.md"
 #define DAMAGED_TOGETHER                                                                           \
     "This requires that fewer than W replicas of a write are damaged at the same time."
 
