@@ -185,17 +185,36 @@ static bool is_device(const char *path)
     return false;
 }
 
-static bool may_reuse(const struct stat *status, bool appends)
+/* Return true for a link of this user or of root to such a name, and copy that name to `target`. */
+static bool leads_to_device(int directory, const char *name, char target[PATH_MAX])
 {
-    bool is_private = (status->st_mode & (S_IRWXG | S_IRWXO)) == 0;
+    int link = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    struct stat status;
 
-    return status->st_uid == geteuid() && status->st_nlink == 1 &&
-           (S_ISFIFO(status->st_mode) || (S_ISREG(status->st_mode) && (appends || is_private)));
+    target[0] = '\0';
+    if (link < 0) {
+        return false;
+    }
+    if (fstat(link, &status) == 0 && is_trusted(status.st_uid)) {
+        ssize_t size = readlinkat(link, "", target, PATH_MAX - 1);
+        target[MAX(size, (ssize_t)0)] = '\0';
+    }
+    return close_and_return(link, is_device(target));
+}
+
+/* Return true if no other user can have planted the entry. */
+static bool may_reuse(const struct stat *status)
+{
+    bool is_file = S_ISREG(status->st_mode) || S_ISFIFO(status->st_mode);
+
+    return status->st_nlink == 1 &&
+           (S_ISCHR(status->st_mode) || (is_file && status->st_uid == geteuid()));
 }
 
 int file_create(const char *path, bool appends)
 {
     int flags = O_WRONLY | O_CLOEXEC | (appends ? O_APPEND : 0);
+    char target[PATH_MAX];
     const char *name;
     struct stat status;
 
@@ -206,15 +225,23 @@ int file_create(const char *path, bool appends)
     if (directory < 0) {
         return -1;
     }
-    if (fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) != 0 ||
-        !may_reuse(&status, appends)) {
+    if (leads_to_device(directory, name, target)) {
+        return close_and_return(directory, open(target, appends ? flags : flags | O_TRUNC));
+    }
+    if (fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) != 0 || !may_reuse(&status)) {
+        return close_and_return(directory, create_at(directory, name, flags));
+    }
+    /* Others may have the file open. A mounted one, or one in a foreign directory, must stay. */
+    bool empties = !appends && S_ISREG(status.st_mode);
+    bool is_shared = empties && (status.st_mode & (S_IRWXG | S_IRWXO)) != 0;
+    if (is_shared && unlinkat(directory, name, 0) == 0) {
         return close_and_return(directory, create_at(directory, name, flags));
     }
     int fd = close_and_return(directory, openat(directory, name, flags | O_NOFOLLOW));
-    if (fd >= 0 && (fstat(fd, &status) != 0 || !may_reuse(&status, appends))) {
+    if (fd >= 0 && (fstat(fd, &status) != 0 || !may_reuse(&status))) {
         return close_and_return(fd, fail(EEXIST)); /* Somebody has just exchanged the file. */
     }
-    if (fd >= 0 && !appends && S_ISREG(status.st_mode) && ftruncate(fd, 0) != 0) {
+    if (fd >= 0 && empties && (fchmod(fd, FILE_MODE) != 0 || ftruncate(fd, 0) != 0)) {
         return close_and_return(fd, -1);
     }
     return fd;

@@ -3,8 +3,7 @@
  * A subcommand may run as root in a directory in which other users write. They can put a symbolic
  * link, a hard link or a file of their own at any name. The functions here therefore replace such
  * an entry by a new file with mode 0600, and never write to it. For the directories of a path, they
- * follow only the links of this user and of root. chaos/folder.py has
- * the same rules.
+ * follow only the links of this user and of root. chaos/folder.py has the same rules.
  *
  * Functions that return a descriptor return -1 and set errno on failure. Others that return an int
  * return 0 or an errno value. */
@@ -31,8 +30,9 @@ int file_open_directory(const char *path, bool creates);
 int file_open_parent(const char *path, bool creates, const char **name);
 
 /* Open the output file of a subcommand for writing. A file of this user that has no other name is
- * continued with `appends`, and otherwise emptied if nobody else can read it. A named pipe of this
- * user, and devices such as /dev/stdout, are opened as they are. Anything else is replaced. */
+ * continued with `appends`. Otherwise it gets mode 0600 and is emptied, or replaced if others could
+ * read it and that is possible. A named pipe of this user, a character device, and this user's link
+ * to a name such as /dev/stdout are opened as they are. Anything else is replaced. */
 int file_create(const char *path, bool appends);
 /* Return a stream for file_create(path, false), or NULL with errno set. */
 FILE *file_create_stream(const char *path);

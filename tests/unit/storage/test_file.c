@@ -116,6 +116,43 @@ TEST(a_descriptor_can_be_named_as_the_output)
     ck_assert(close(ends[0]) == 0 && close(ends[1]) == 0);
 }
 
+TEST(a_device_and_a_link_of_this_user_to_one_are_kept)
+{
+    struct stat status;
+
+    begin();
+    ck_assert_int_eq(symlink("/dev/null", "link"), 0);
+    put("link", false /* appends */, "x");
+    ck_assert(lstat("link", &status) == 0 && S_ISLNK(status.st_mode));
+    if (geteuid() == 0 && lchown("link", NOBODY, NOBODY) == 0) {
+        put("link", false /* appends */, "x");
+        expect_contents("link", "x");
+    }
+    if (stat("/dev/null", &status) == 0 && mknod("null", S_IFCHR | 0666, status.st_rdev) == 0) {
+        int fd = file_create("null", false /* appends */); /* The mount may forbid devices. */
+        ck_assert(fd < 0 || close(fd) == 0);
+        ck_assert(lstat("null", &status) == 0 && S_ISCHR(status.st_mode));
+    }
+    end();
+}
+
+TEST(a_file_of_this_user_that_cannot_be_replaced_is_emptied_and_made_private)
+{
+    struct stat status;
+
+    begin();
+    put("out", false /* appends */, "older");
+    ck_assert(chmod("out", 0644) == 0 && chmod(".", 0555) == 0);
+    bool has_changed_user = geteuid() == 0 && chown("out", NOBODY, NOBODY) == 0;
+    ck_assert(!has_changed_user || seteuid(NOBODY) == 0);
+    put("out", false /* appends */, "new");
+    ck_assert(!has_changed_user || seteuid(0) == 0);
+    ck_assert_int_eq(chmod(".", 0700), 0);
+    expect_contents("out", "new");
+    ck_assert(stat("out", &status) == 0 && (status.st_mode & 07777) == 0600);
+    end();
+}
+
 TEST(a_draft_that_fails_leaves_the_old_file_and_nothing_else)
 {
     struct file_draft draft;
@@ -130,4 +167,6 @@ TEST(a_draft_that_fails_leaves_the_old_file_and_nothing_else)
 
 UNIT_MAIN(a_link_at_the_name_is_replaced, only_a_file_of_this_user_is_continued,
           a_path_follows_only_the_links_of_this_user, a_descriptor_can_be_named_as_the_output,
+          a_device_and_a_link_of_this_user_to_one_are_kept,
+          a_file_of_this_user_that_cannot_be_replaced_is_emptied_and_made_private,
           a_draft_that_fails_leaves_the_old_file_and_nothing_else)
