@@ -56,8 +56,8 @@ static int recover_members(const struct recover *recover)
     if (reply == NULL) {
         return 1;
     }
-    if (strncmp(reply->str, "lost: none\n", 11) ==
-        0) { /* For example, after a restore from a backup. */
+    /* No member is lost, for example, after a restore from a backup. */
+    if (bytes_starts_with(redis_reply_bytes(reply), BYTES_LITERAL("lost: none\n"))) {
         printf("%s", reply->str);
         if (recover->is_accepted) {
             printf("The members can agree on changes again and are comparing all replicas; see "

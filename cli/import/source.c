@@ -1,9 +1,9 @@
 /* cli/import/source.c - the Redis server that is imported, and how its keys are reached. */
 #include "cli/import/source.h"
 
+#include "base/hex.h"
 #include "config/parse.h"
 
-#include <ctype.h>
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,8 +21,9 @@ static const char *decode(const char *at, const char *end, struct arena *arena)
     char *text = arena_alloc_zero(arena, (size_t)(end - at) + 1), *out = text;
 
     while (at < end) {
-        if (*at == '%' && end - at >= 3 && isxdigit((uint8_t)at[1]) && isxdigit((uint8_t)at[2])) {
-            *out++ = (char)strtol((char[]){at[1], at[2], '\0'}, NULL, 16);
+        if (*at == '%' && end - at >= 3 &&
+            hex_decode((struct bytes){(const uint8_t *)at + 1, 2}, (uint8_t *)out)) {
+            out++;
             at += 3;
         } else {
             *out++ = *at++;
