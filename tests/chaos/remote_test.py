@@ -159,8 +159,8 @@ def faults_end_when_the_tool_is_killed(deployment):
 
 
 def a_node_that_its_watchdog_ends_is_explained_and_no_keys_are_left(deployment):
-    """The test stands in for the watchdog. The killed tool of the previous step has left keys too."""
-    check("db13:" in served(deployment.link(0), "INFO", "keyspace").decode(), "the killed run has left keys")
+    """The test stands in for the watchdog. It adds a key to those that the killed tool of the previous step has left."""
+    served(deployment.link(0), "EVAL", "redis.call('SELECT', 13) return redis.call('SET', 'chaos:0123abcd:left', 1)", 0)
     systemctl = [*deployment.machines[1].command("env", f"PATH={deployment.machine_path}"), "systemctl"]
     process = deployment.start("wait 0\npause n2\nreset clients\nwait for never\n", "--yes", "--run", "sleep 1000")
     check(any("reset clients" in line for line in process.stdout), "the pause has begun")

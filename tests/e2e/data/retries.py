@@ -112,14 +112,14 @@ def a_running_consumer_gives_up(source, _):
     """Only the second one still has a node to ask."""
     for name, victims in (("alone", source.nodes), ("minority", source.nodes[1:])):
         source.wait_all_live()
-        with running(source.root, {name: [source.binary, "changes", "-p", str(source[0].port), "copy"]}, 5) as tools:
+        write(source[0], ("SET", name, 1))  # The limit must not end while the nodes are starting.
+        with running(source.root, {name: [source.binary, "changes", "-p", str(source[0].port), "copy"]}, 10) as tools:
             process, log = tools[name]
-            write(source[0], ("SET", name, 1))
             wait_for(log, f'"key":"{name}"')
             for node in victims:
                 node.kill()
             check_status(process, log, 1)
-            check("after trying for 5 s" in read_text(log), read_text(log))
+            check("after trying for 10 s" in read_text(log), read_text(log))
         for node in victims:
             node.start()
 
