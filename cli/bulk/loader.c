@@ -443,9 +443,12 @@ static void discard_unsent(const struct link *link)
 static bool is_too_slow(const struct loader *loader, const struct request *request,
                         const char *error)
 {
+    enum { USUAL_TIME_MAX_MS = 10000 }; /* For a user who may not read txn-max-time-ms. */
+    uint64_t known_ms = loader->nodes.txn_time_max_ms;
+
     return request->is_divisible && request->attempts > 0 && !request->was_uncertain &&
            redis_error_has_code(error, "TRYAGAIN") &&
-           clock_now_ms() - request->sent_ms >= loader->nodes.txn_time_max_ms / 2;
+           clock_now_ms() - request->sent_ms >= (known_ms > 0 ? known_ms : USUAL_TIME_MAX_MS) / 2;
 }
 
 static struct bytes request_batch(const struct request *request)

@@ -1,5 +1,6 @@
 #include "redis/script/lib_json.h"
 
+#include "base/hex.h"
 #include "redis/script/intern.h"
 #include "redis/script/vm.h"
 
@@ -122,13 +123,14 @@ static bool needs_escape(uint8_t c)
 
 static void put_escape(lua_State *lua, uint8_t c)
 {
-    static const char DIGITS[] = "0123456789abcdef";
     const char *known = memchr(ESCAPED, c, sizeof(ESCAPED) - 1);
 
     if (known != NULL) {
         put(lua, (const char[]){'\\', ESCAPE_LETTERS[known - ESCAPED]}, 2);
     } else {
-        put(lua, (const char[]){'\\', 'u', '0', '0', DIGITS[c >> 4], DIGITS[c & 15]}, 6);
+        char escape[sizeof("\\u0000")] = "\\u00";
+        hex_encode(&c, 1, escape + strlen(escape));
+        put(lua, escape, sizeof(escape) - 1);
     }
 }
 

@@ -1,5 +1,6 @@
 #include "redis/command/admin/monitor.h"
 
+#include "base/hex.h"
 #include "base/refbuf.h"
 #include "redis/acl/acl.h"
 #include "redis/session/invocation.h"
@@ -17,7 +18,6 @@ static void put_quoted(struct buf *out, struct bytes text)
 {
     static const char SPECIAL[] = "\n\r\t\a\b\\\"";
     static const char ESCAPES[] = "nrtab\\\"";
-    static const char DIGITS[] = "0123456789abcdef";
     uint8_t *at = buf_reserve(out, text.size * strlen("\\x00") + 2);
 
     *at++ = '"';
@@ -33,8 +33,8 @@ static void put_quoted(struct buf *out, struct bytes text)
         } else {
             *at++ = '\\';
             *at++ = 'x';
-            *at++ = (uint8_t)DIGITS[byte >> 4];
-            *at++ = (uint8_t)DIGITS[byte & 15];
+            hex_encode(&byte, 1, (char *)at); /* The next character replaces its NUL. */
+            at += 2;
         }
     }
     *at++ = '"';
