@@ -21,7 +21,7 @@ from chaos.facts import verdict_of
 from chaos.finding import printable
 from chaos.folder import check_writable, new_folder, save
 from chaos.lab import CannotBuild, enter_user_namespace
-from chaos.language import BadScript, Mistake, check_option_name, reference
+from chaos.language import BadScript, Mistake, check_option_name, option_of, reference
 from chaos.nodes import can_freeze
 from chaos.regional import OPTIONS as REGIONAL_OPTIONS
 from chaos.remote import RemoteCluster
@@ -171,7 +171,7 @@ def check_options(given, plan=None, regions=None):
 
     `regions` has the replicas of each region, for a script without a plan.
     Weak quorums imply the `quorum` level. The mistakes are {line number: message}, with the line 0 for --option."""
-    extra = dict(option.split("=", 1) for option in given.option)
+    extra = dict(option_of(*option.split("=", 1)) for option in given.option)
     options = {**(plan.options if plan else {}), **extra}
     may_add_level = "consistency" not in options and options.keys() & {"r", "w", "sloppy-quorum"}
     base = {}
@@ -342,9 +342,10 @@ def tls_of(given):
 def password_of(given):
     path = given.password_file or os.environ.get("RINGFORT_PASSWORD_FILE")
     if given.password or not path:
-        return given.password or os.environ.get("RINGFORT_PASSWORD") or os.environ.get("REDISCLI_AUTH", "")
+        variable = os.environ.get("RINGFORT_PASSWORD") or os.environ.get("REDISCLI_AUTH", "")
+        return given.password or variable.removeprefix("\ufeff").rstrip("\r\n")
     try:
-        with open(path, encoding="utf-8") as file:
+        with open(path, encoding="utf-8-sig") as file:
             return file.readline().rstrip("\r\n")
     except (OSError, ValueError) as problem:
         raise Refused(f"cannot read the password: {problem}") from None
@@ -449,7 +450,7 @@ def run_one(given, name, seed, existing):
     script.needs |= {"application"} if given.run or given.check else set()
     if existing:
         return run_on_existing(given, name, script, seed, existing)
-    options = implied_options(given, script) | dict(option.split("=", 1) for option in given.option)
+    options = implied_options(given, script) | dict(option_of(*option.split("=", 1)) for option in given.option)
     if script.plan:
         options = {**script.plan.options, **options}
         size = script.plan.begins

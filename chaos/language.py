@@ -264,22 +264,43 @@ def split_at(words, separator):
     return groups
 
 
+def option_of(key, value):
+    """Return the key and the value of an option in the usual spelling, on which the checks of a run depend."""
+    key = key.lower()
+    value = re.sub(r"""^(["'])(.*)\1$""", r"\2", value)
+    if re.fullmatch(r"[A-Za-z-]+", value) and not key.endswith(("events", "name", "names", "file", "dir")):
+        value = {"true": "yes", "on": "yes", "false": "no", "off": "no"}.get(value.lower(), value.lower())
+    return key, value
+
+
+def words_of(line):
+    """Return the words of a line. Letter case matters only in a command, its output and an option's value."""
+    content = line.partition("#")[0]
+    first, *rest = content.split() or [""]
+    if first.lower() == "run":  # The shell has its own comments and separators.
+        return ["run", *line.strip().split(None, 1)[1:]] if rest else ["run"]
+    if first.lower() == "option":
+        return ["option", *re.sub(r"^([^\s=]+)\s*=", r"\1 ", " ".join(rest)).split()]
+    if content.lower().split()[:2] == ["wait", "for"]:
+        return ["wait", "for", *rest[1:]]
+    content = re.sub(r"(?<!\S)([+-]?[\d.]+)\s*([kmg])ib\b", r"\1\2b", content.lower())
+    content = re.sub(r"(?<!\S)([+-]?[\d.]+)\s+(ms|s|m|h|%|[km]?b/s|[mg]b)(?!\S)", r"\1\2", content)
+    return re.sub(r"->|(?<!b)/|/(?!s\b)", r" \g<0> ", content.replace(",", " ")).split()
+
+
 def read_lines(text, mistakes):
     """Return the lines that have a known first word, with those of a loop in its body."""
     open_loops = [Line(0, [])]
-    for number, raw in enumerate(text.split("\n"), 1):
-        content = raw.partition("#")[0]
-        if content.split()[:1] == ["run"]:  # The shell has its own comments and separators.
-            words = raw.strip().split(None, 1) if content.split()[1:] else ["run"]
-        elif content.split()[:1] == ["option"]:
-            words = re.sub(r"^(\s*option\s+[^\s=]+)\s*=", r"\1 ", content).split()
-        else:
-            words = re.sub(r"->|(?<![bB])/|/(?!s\b)", r" \g<0> ", content.replace(",", " ")).split()
+    for number, raw in enumerate(re.split(r"\r\n?|\n", text), 1):
+        words = words_of(raw)
+        if "\N{REPLACEMENT CHARACTER}" in "".join(words):
+            mistakes[number] = "the text is not UTF-8; save the file as UTF-8"
+            continue
         if not words:
             continue
         line = Line(number, words)
         if words[0] not in FORMS:
-            near = difflib.get_close_matches(words[0].lower(), [*FORMS, *SYNONYMS], 1)
+            near = difflib.get_close_matches(words[0], [*FORMS, *SYNONYMS], 1)
             hint = f"did you mean {SYNONYMS.get(near[0], near[0])}? " if near else ""
             mistakes[number] = f"unknown word {words[0][:40]!r}; {hint}A line begins with one of: {', '.join(FORMS)}"
         elif words[0] == "end":
@@ -517,9 +538,10 @@ class Reader:
     def read_option(self, words):
         if len(words) < 2:
             raise self.wrong_form()
-        check_option_name(words[0])
-        self.plan.options[words[0]] = " ".join(words[1:])
-        self.plan.option_lines[words[0]] = self.line.number
+        key, value = option_of(words[0], " ".join(words[1:]))
+        check_option_name(key)
+        self.plan.options[key] = value
+        self.plan.option_lines[key] = self.line.number
         self.plan.needs.add("options")
 
     def read_workload(self, words):

@@ -68,7 +68,7 @@ class FileScript(Script):
         self.plan = plan
         self.description = str(path)
         if text.startswith("#"):
-            self.description = text.partition("\n")[0].lstrip("#").strip()
+            self.description = text.splitlines()[0].lstrip("#").strip()
 
 
 @functools.cache  # A file that is edited during a long run must not change it.
@@ -79,7 +79,7 @@ def read_file(path):
     except OSError as problem:
         raise BadScript(f"{path}: {problem.strerror}; give a script file, or a name that --list shows") from None
     if len(data) > FILE_BYTES_MAX or b"\0" in data:
-        raise BadScript(f"{path}: a script is a text file of at most {FILE_BYTES_MAX} bytes")
+        raise BadScript(f"{path}: a script is a text file in UTF-8 of at most {FILE_BYTES_MAX} bytes")
     return data.decode("utf-8-sig", errors="replace")
 
 

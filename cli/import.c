@@ -10,6 +10,7 @@
 #include "cli/import/applier.h"
 #include "cli/import/replication/expiries.h"
 #include "client/clock.h"
+#include "client/credential.h"
 #include "client/interrupt.h"
 #include "client/target.h"
 #include "redis/rdb/file.h"
@@ -107,7 +108,7 @@ static bool parse_arguments(struct import *import, int count, char **arguments)
         .takes_url = true};
 
     options->user = variable("RINGFORT_SOURCE_USER", NULL);
-    options->password = variable("RINGFORT_SOURCE_PASSWORD", NULL);
+    options->password = credential_variable("RINGFORT_SOURCE_PASSWORD");
     options->timeout_ms = SOURCE_TIMEOUT_MS;
     import->temporary_directory = variable("TMPDIR", "/tmp");
     if (!target_parse(&import->target, &syntax, &count, arguments)) {

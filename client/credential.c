@@ -1,7 +1,10 @@
 #include "client/credential.h"
 
+#include "base/json.h"
+
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -12,7 +15,40 @@ struct credential {
     size_t size;
 };
 
-/* Read the file at `path`, which the option `key` names, without its final line ends. The checks
+/* Remove a byte order mark and the final line ends from `text`. Return its new size. */
+static size_t trim(uint8_t *text, size_t size)
+{
+    const struct bytes mark = BYTES_LITERAL("\xef\xbb\xbf");
+
+    if (bytes_starts_with((struct bytes){text, size}, mark)) {
+        size -= mark.size;
+        memmove(text, text + mark.size, size);
+    }
+    while (size > 0 && (text[size - 1] == '\n' || text[size - 1] == '\r')) {
+        size--;
+    }
+    return size;
+}
+
+const char *credential_variable(const char *name)
+{
+    const char *value = getenv(name);
+
+    if (value == NULL) {
+        return NULL;
+    }
+    size_t size = strlen(value);
+    char *copy = memcpy(mem_alloc(size + 1), value, size);
+    size_t trimmed = trim((uint8_t *)copy, size);
+    copy[trimmed] = '\0';
+    if (trimmed < size && setenv(name, copy, 1) == 0) { /* The environment owns the result. */
+        value = getenv(name);
+    }
+    mem_free(copy);
+    return trimmed == 0 ? NULL : value;
+}
+
+/* Read and trim the file at `path`, which the option `key` names. The checks
  * apply to the opened file, so a symbolic link counts as its target. */
 static enum err read_credential(const char *key, const char *path, struct credential *out,
                                 struct buf *error)
@@ -34,11 +70,7 @@ static enum err read_credential(const char *key, const char *path, struct creden
                    (status.st_mode & S_IROTH) != 0 ? "read by others" : "changed or run by others");
         return ERR_INVALID;
     }
-    bool is_whole = size < sizeof(out->bytes);
-    while (is_whole && size > 0 && (out->bytes[size - 1] == '\n' || out->bytes[size - 1] == '\r')) {
-        size--;
-    }
-    out->size = size;
+    out->size = size < sizeof(out->bytes) ? trim(out->bytes, size) : size;
     return OK;
 }
 
@@ -72,9 +104,11 @@ enum err credential_read_password(const char *key, const char *path, char out[OP
     }
     if (password.size == 0 || password.size >= OPTIONS_TEXT_MAX ||
         memchr(password.bytes, '\0', password.size) != NULL ||
-        memchr(password.bytes, '\n', password.size) != NULL) {
-        buf_printf(error, "%s %s must hold one line of 1 to %d bytes, without a NUL byte", key,
-                   path, OPTIONS_TEXT_MAX - 1);
+        memchr(password.bytes, '\n', password.size) != NULL ||
+        memchr(password.bytes, '\r', password.size) != NULL ||
+        !json_is_utf8((struct bytes){password.bytes, password.size})) {
+        buf_printf(error, "%s %s must hold one line of 1 to %d bytes in UTF-8, without a NUL byte",
+                   key, path, OPTIONS_TEXT_MAX - 1);
         return ERR_INVALID;
     }
     memcpy(out, password.bytes, password.size);

@@ -12,32 +12,26 @@
 
 enum { TIMEOUT_MS = 3000 };
 
-static const char *variable(const char *name)
-{
-    const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : NULL;
-}
-
 static bool variable_is_on(const char *name)
 {
-    const char *value = variable(name);
+    const char *value = credential_variable(name);
     return value != NULL && strcmp(value, "0") != 0 && strcmp(value, "no") != 0 &&
            strcmp(value, "false") != 0;
 }
 
 static struct redis_client_options options_from_environment(void)
 {
-    const char *password = variable("RINGFORT_PASSWORD");
+    const char *password = credential_variable("RINGFORT_PASSWORD");
 
     return (struct redis_client_options){
-        .user = variable("RINGFORT_USER"),
-        .password = password != NULL ? password : variable("REDISCLI_AUTH"),
+        .user = credential_variable("RINGFORT_USER"),
+        .password = password != NULL ? password : credential_variable("REDISCLI_AUTH"),
         .uses_tls = variable_is_on("RINGFORT_TLS"),
-        .tls = {.ca_file = variable("RINGFORT_CACERT"),
-                .cert_file = variable("RINGFORT_CERT"),
-                .key_file = variable("RINGFORT_KEY"),
+        .tls = {.ca_file = credential_variable("RINGFORT_CACERT"),
+                .cert_file = credential_variable("RINGFORT_CERT"),
+                .key_file = credential_variable("RINGFORT_KEY"),
                 .is_insecure = variable_is_on("RINGFORT_INSECURE")},
-        .server_name = variable("RINGFORT_SNI"),
+        .server_name = credential_variable("RINGFORT_SNI"),
         .timeout_ms = TIMEOUT_MS,
     };
 }
@@ -129,7 +123,7 @@ static bool parse_hosts(struct target *target)
 bool target_parse(struct target *target, const struct syntax *syntax, int *count, char **arguments)
 {
     struct redis_client_options *options = &target->options;
-    const char *password_file = variable("RINGFORT_PASSWORD_FILE");
+    const char *password_file = credential_variable("RINGFORT_PASSWORD_FILE");
     uint64_t port = 0;
     const struct flag flags[] = {
         {"-h", .text = &target->hosts},
@@ -160,7 +154,7 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
                             "and needs --cert; see ringfort help %s",
                             target->subcommand);
     }
-    if (!retry_set_limit(variable("RINGFORT_RETRY_S"))) {
+    if (!retry_set_limit(credential_variable("RINGFORT_RETRY_S"))) {
         return flags_refuse(target->subcommand, "RINGFORT_RETRY_S needs a number of seconds");
     }
     target->is_named = target->hosts != NULL || port != 0;

@@ -16,7 +16,7 @@ set(OUTSIDE_redis_script PkgConfig::LUA)
 set(OUTSIDE_node_tls OpenSSL::SSL)
 set(OUTSIDE_node_http PkgConfig::HIREDIS PkgConfig::MICROHTTPD)
 set(OUTSIDE_client PkgConfig::HIREDIS PkgConfig::JANSSON Threads::Threads)
-set(OUTSIDE_node_io rf_storage_rocks PkgConfig::UV PkgConfig::INIH)
+set(OUTSIDE_node_io rf_storage_rocks PkgConfig::UV)
 set(OUTSIDE_cli_backup ${ZSTD_LIBRARY})
 set(OUTSIDE_cli_bug_report ${ZLIB_LIBRARY})
 

@@ -82,6 +82,7 @@ struct node {
     uint32_t spare_us;                   /* Of the current event. */
     void (*watch_script)(struct vm *vm); /* See node_set_script_timer. */
     struct tls_loader tls_loader;
+    struct bytes users_file; /* Its content. Borrowed. */
 
     /* node/ */
     uint64_t corrupt_reads; /* Those of storage_stats that the keyspace has been told about. */

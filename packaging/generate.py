@@ -22,7 +22,7 @@ PACKAGE_SETTINGS = {"data-dir": "/var/lib/ringfort"}  # The settings that differ
 CONFIGURATION_HEADER = """\
 # The configuration of one Ringfort node. See ringfort(1) and /usr/share/doc/ringfort/docs/operating/deploy.md.
 #
-# Each setting is a line `key = value`, without quotes. A comment needs a line of its own. If a key appears twice, the
+# Each setting is a line `key = value`. A value may be in quotes, and a comment may follow it. If a key appears twice, the
 # last value counts. Sizes take the units kb, mb and gb. The db.0.* options exist for each database from 0 to 15.
 # The commented settings show the defaults. Changes take effect when the node restarts.
 #

@@ -484,7 +484,7 @@ static bool has_users(const struct user_replication *sync)
 {
     const struct options *options = &sync->env->options;
 
-    return sync->names_users || options_has_password(options) || options->users[0] != '\0';
+    return sync->names_users || options_has_password(options) || options->users_file[0] != '\0';
 }
 
 /* Return true if this node may start with the users of its region alone. The wait lets the other

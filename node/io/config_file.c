@@ -1,5 +1,6 @@
 #include "node/io/config_file.h"
 
+#include "base/json.h"
 #include "client/credential.h"
 #include "config/parse.h"
 #include "redis/acl/acl.h"
@@ -7,35 +8,116 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <ini.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-enum {
-    LINE_MAX_SIZE = 256 * 1024, /* Enough for initial-members with 1024 nodes. */
-    FRAGMENT_MAX = 150,         /* inih reads 200 bytes per line, see reader_next. */
-    NAME_MAX_SIZE = 64,
-};
+enum { FILE_SIZE_MAX = 4 * 1024 * 1024, NAME_MAX_SIZE = 64 };
 
-/* Debian's inih truncates lines at 200 bytes but supports continuation lines. The reader therefore
- * splits a long line into fragments, indents all but the first, and on_value() joins them again. */
+static const char BLANKS[] = " \t\v\f";
+static const char NOT_UTF8[] = "the text is not UTF-8; save the file as UTF-8";
+
+/* The content of users-file, which is too large for struct options. */
+static struct buf users = {.size_max = SIZE_MAX};
+
 struct file_reader {
-    FILE *file;
     struct options *options;
     struct buf *error;
     const char *path;
-    char *line;               /* The current line of the file. */
-    size_t size, at;          /* Its size, and the bytes already passed to inih. */
-    unsigned number;          /* Its line number, from 1. */
-    bool is_fragment;         /* inih is reading a later fragment of the line. */
-    bool is_continuation;     /* inih's current line continues the previous value. */
     char name[NAME_MAX_SIZE]; /* The key whose value is being collected, or "". */
-    unsigned name_number;     /* The line number of that key. */
+    unsigned name_number;     /* The line number of that key, from 1. */
     struct buf value;
     enum err err; /* The first error; later ones are ignored. */
 };
+
+/* Write the usual spelling of a word or a size: "Info" is "info", "true" is "yes", and "8 MiB" is
+ * "8mb". Return false for any other kind of value. */
+static bool respell(const char *value, char out[NAME_MAX_SIZE])
+{
+    static const char *const SYNONYMS[][2] = {
+        {"true", "yes"}, {"on", "yes"}, {"false", "no"}, {"off", "no"}};
+    size_t digits = strspn(value, "0123456789"), size = digits;
+    const char *word = value + digits + (digits > 0 ? strspn(value + digits, BLANKS) : 0);
+
+    if (strlen(value) >= NAME_MAX_SIZE || isalpha((unsigned char)word[0]) == 0 ||
+        !parse_is_name(word, "-")) {
+        return false;
+    }
+    memcpy(out, value, digits);
+    for (; *word != '\0'; word++) {
+        if (size != digits + 1 || digits == 0 || strcasecmp(word, "ib") != 0) {
+            out[size++] = (char)tolower((unsigned char)*word);
+        }
+    }
+    out[size] = '\0';
+    for (size_t i = 0; i < ARRAY_COUNT(SYNONYMS); i++) {
+        if (strcmp(out, SYNONYMS[i][0]) == 0) {
+            snprintf(out, NAME_MAX_SIZE, "%s", SYNONYMS[i][1]);
+        }
+    }
+    return true;
+}
+
+/* Set an option to a value as a person has typed it. Only a value that the option refuses is
+ * respelled, so names, paths and passwords stay as they are. In event classes, case has a meaning.
+ */
+static enum err set_typed(struct options *options, const char *key, const char *value,
+                          struct buf *error)
+{
+    char usual[NAME_MAX_SIZE];
+    size_t before = error->size;
+    enum err err = options_set(options, key, value, error);
+    size_t after = error->size;
+
+    if (err == ERR_INVALID && strcmp(key, "notify-keyspace-events") != 0 && respell(value, usual)) {
+        err = options_set(options, key, usual, error);
+        if (err != OK && strcmp(usual, "no") == 0) { /* A listener is "off". */
+            err = options_set(options, key, "off", error);
+        }
+        error->size = err == OK ? before : after;
+    }
+    return err == OK ? OK : ERR_INVALID;
+}
+
+/* Read a text file into `text`, which the caller releases, without a byte order mark and with \n
+ * for each kind of line end. A NUL byte follows the text. `label` begins a message. */
+static enum err read_text(const char *label, const char *path, struct buf *text, struct buf *error)
+{
+    FILE *file = fopen(path, "re");
+    unsigned number = 1;
+    int byte = EOF, previous = EOF;
+    enum err err = ERR_INVALID;
+
+    buf_init(text, SIZE_MAX);
+    while (file != NULL && text->size <= FILE_SIZE_MAX && (byte = getc(file)) > 0) {
+        if (byte != '\n' || previous != '\r') {
+            buf_put_u8(text, byte == '\r' ? (uint8_t)'\n' : (uint8_t)byte);
+            number += byte == '\r' || byte == '\n';
+        }
+        if (text->size == 3 && bytes_equal(buf_bytes(text), BYTES_LITERAL("\xef\xbb\xbf"))) {
+            buf_clear(text);
+        }
+        previous = byte;
+    }
+    if (file == NULL || ferror(file) != 0) {
+        buf_printf(error, "%s%s: cannot be read: %s", label, path, strerror(errno));
+        err = ERR_IO;
+    } else if (byte == '\0') {
+        buf_printf(error, "%s%s:%u: the line holds a NUL byte; save the file as UTF-8", label, path,
+                   number);
+    } else if (text->size > FILE_SIZE_MAX) {
+        buf_printf(error, "%s%s: the file is larger than %d MB", label, path, FILE_SIZE_MAX >> 20);
+    } else {
+        err = OK;
+    }
+    if (file != NULL) {
+        fclose(file);
+    }
+    buf_put_u8(text, '\0');
+    text->size--;
+    return err;
+}
 
 static void reader_fail(struct file_reader *reader, unsigned number, const char *text,
                         const char *value)
@@ -50,226 +132,153 @@ static void reader_fail(struct file_reader *reader, unsigned number, const char 
     }
 }
 
-/* Reject quotes and trailing # comments, which other formats allow. Here they would silently become
- * part of a path or a password. */
-static void reader_check_value(struct file_reader *reader)
+static bool is_quote(char c)
 {
-    const struct buf *value = &reader->value;
-    uint8_t first = value->size >= 2 ? value->data[0] : 0;
-    bool is_password = strcmp(reader->name, "requirepass") == 0;
+    return c == '"' || c == '\'';
+}
 
-    if ((first == '"' || first == '\'') && value->data[value->size - 1] == first) {
-        reader_fail(reader, reader->name_number, "write this value without quotes", NULL);
-    } else if (value->size > 0 && !is_password &&
-               memmem(value->data, value->size, " #", 2) != NULL) {
-        reader_fail(reader, reader->name_number,
-                    "a comment that begins with # needs a line of its own", NULL);
+/* Remove the quotes around `*value`. Return why its meaning is in doubt, or NULL. */
+static const char *unquote(char **value)
+{
+    char *text = *value;
+    size_t size = strlen(text);
+
+    if (!json_is_utf8(bytes_of(text))) {
+        return NOT_UTF8;
     }
+    if (strncmp(text, "\xe2\x80", 2) == 0 && (uint8_t)text[2] >> 3 == 0x98 >> 3) { /* U+2018-F. */
+        return "the value begins with a typographic quote; use ' or \"";
+    }
+    if (!is_quote(text[0])) {
+        return NULL;
+    }
+    if (size == 1 || text[size - 1] != text[0]) {
+        return "the value begins with a quote, but does not end with it; put all of it in quotes";
+    }
+    if (text[0] == '"' && strchr(text, '\\') != NULL) {
+        return "a backslash between double quotes may be meant as an escape; use single quotes";
+    }
+    text[size - 1] = '\0';
+    *value = text + 1;
+    return NULL;
 }
 
 /* Apply the key whose value has been collected. */
 static void reader_set(struct file_reader *reader)
 {
-    if (reader->name[0] != '\0' && reader->err == OK) {
-        reader_check_value(reader);
-    }
     if (reader->name[0] == '\0' || reader->err != OK) {
         return;
     }
     struct buf error;
     buf_init(&error, 1024);
     buf_put_u8(&reader->value, '\0');
-    reader->err =
-        options_set(reader->options, reader->name, (const char *)reader->value.data, &error);
-    if (reader->err != OK) {
-        reader->err = ERR_INVALID;
-        buf_printf(reader->error, "%s:%u: ", reader->path, reader->name_number);
+    char *value = (char *)reader->value.data;
+    const char *doubt = unquote(&value);
+    if (doubt != NULL) {
+        reader_fail(reader, reader->name_number, doubt, NULL);
+    } else if (set_typed(reader->options, reader->name, value, &error) != OK) {
+        reader_fail(reader, reader->name_number, "", NULL);
         buf_put_bytes(reader->error, buf_bytes(&error));
     }
     buf_release(&error);
+    buf_clear(&reader->value);
     reader->name[0] = '\0';
 }
 
-static int on_value(void *context, const char *section, const char *name, const char *value)
+/* Add one line's part of the value, without its comment and the white space around it. */
+static void reader_add(struct file_reader *reader, const char *text)
 {
-    struct file_reader *reader = context;
-    if (section[0] != '\0') {
-        return 1; /* reader_check_line() reports sections. */
+    const char *start = text + strspn(text, BLANKS);
+    const char *closing = is_quote(*start) ? strchr(start + 1, *start) : NULL;
+    const char *end = closing != NULL ? closing : start;
+
+    while (*end != '\0' &&
+           (end == text || strchr("#;", *end) == NULL || strchr(BLANKS, end[-1]) == NULL)) {
+        end++;
     }
-    if (reader->is_continuation) {
-        if (!reader->is_fragment && reader->value.size > 0 && value[0] != '\0') {
-            buf_put_u8(&reader->value, ' ');
-        }
-    } else {
-        reader_set(reader);
-        if (name[0] == '\0' || strlen(name) >= sizeof(reader->name)) {
-            reader_fail(reader, reader->number, "unknown key ", name);
-            return 1;
-        }
-        snprintf(reader->name, sizeof(reader->name), "%s", name);
-        reader->name_number = reader->number;
-        buf_clear(&reader->value);
+    if (*end != '\0' && closing == NULL && strcmp(reader->name, "requirepass") == 0) {
+        reader_fail(reader, reader->name_number,
+                    "' #' or ' ;' may begin a comment or belong to the password; put the password "
+                    "in quotes",
+                    NULL);
     }
-    if (buf_append(&reader->value, value, strlen(value)) != OK) {
-        reader_fail(reader, reader->name_number, "the value is too long", NULL);
+    while (end > start && strchr(BLANKS, end[-1]) != NULL) {
+        end--;
     }
-    return 1;
+    if (end > start) {
+        buf_printf(&reader->value, "%s%.*s", reader->value.size > 0 ? " " : "", (int)(end - start),
+                   start);
+    }
 }
 
-/* Return whether the line starts with a word followed by = or, as inih allows, a colon. */
-static bool has_key(const char *text)
+static bool is_key(const char *word)
 {
-    size_t word = strcspn(text, " \t=:");
-    const char *after = text + word + strspn(text + word, " \t");
+    unsigned i = 0;
 
-    return *after == '=' || *after == ':';
-}
-
-/* Whether the line sets requirepass, possibly after a byte order mark. */
-static bool is_password_line(const char *text)
-{
-    static const char KEY[] = "requirepass";
-    size_t word = strcspn(text, " \t=:"), size = sizeof(KEY) - 1;
-
-    return word >= size && memcmp(text + word - size, KEY, size) == 0;
-}
-
-/* inih begins a comment at a semicolon after white space. */
-static bool has_comment(const char *text)
-{
-    for (const char *at = text; (at = strchr(at + 1, ';')) != NULL;) {
-        if (isspace((unsigned char)at[-1]) != 0) {
-            return true;
-        }
+    while (options_key(i) != NULL && strcmp(options_key(i), word) != 0) {
+        i++;
     }
-    return false;
+    return options_key(i) != NULL;
 }
 
-/* Check a line before inih sees it, because inih would accept or skip some mistakes. */
-static void reader_check_line(struct file_reader *reader)
+static void reader_line(struct file_reader *reader, unsigned number, const char *line)
 {
-    const char *start = reader->line + strspn(reader->line, " \t\r\n");
+    const char *start = line + strspn(line, BLANKS);
+    size_t size = strcspn(start, " \t=:");
+    const char *after = start + size + strspn(start + size, BLANKS);
+    char key[NAME_MAX_SIZE] = "";
+
     if (*start == '\0' || *start == '#' || *start == ';') {
-        memcpy(reader->line, "\n", 2);
-        reader->size = 1;
         return;
     }
-    reader->is_continuation = start != reader->line && reader->name[0] != '\0';
+    for (size_t i = 0; i < MIN(size, sizeof(key) - 1); i++) {
+        key[i] = (char)tolower((unsigned char)start[i]);
+    }
+    bool is_attribute = strcmp(reader->name, "initial-members") == 0 &&
+                        (strncmp(start, "rack=", 5) == 0 || strncmp(start, "weight=", 7) == 0);
+    bool is_setting =
+        strcmp(key, "requirepass") == 0 || (*after == '=' && !is_attribute && is_key(key));
+    if (start != line && reader->name[0] != '\0' && !is_setting) {
+        if (strcmp(reader->name, "requirepass") == 0) {
+            reader_fail(reader, number,
+                        "an indented line continues the previous value, and requirepass needs a "
+                        "line of its own",
+                        NULL);
+        }
+        reader_add(reader, start);
+        return;
+    }
+    reader_set(reader);
     /* Errors show only the first word of a line: the rest, or a lone word, can be a password. */
-    size_t shown = strcspn(start, " \t\r\n");
-    bool is_alone = start[shown + strspn(start + shown, " \t\r\n")] == '\0';
-    char text[100];
-    snprintf(text, sizeof(text), "%.*s", (int)MIN(shown, sizeof(text) - 1), start);
-    if (reader->is_continuation && (is_password_line(start) || is_password_line(reader->name))) {
-        reader_fail(reader, reader->number,
-                    "an indented line continues the previous value, and requirepass needs a line "
-                    "of its own",
-                    NULL);
-    } else if (*start == '[') {
-        reader_fail(reader, reader->number,
-                    "sections are not supported; expected key = value, not ", text);
-    } else if (!reader->is_continuation && !has_key(start)) {
-        reader_fail(reader, reader->number, is_alone ? "expected key = value" : "expected = after ",
-                    is_alone ? NULL : text);
-    } else if (is_password_line(start) && has_comment(start)) {
-        reader_fail(reader, reader->number,
-                    "' ;' would begin a comment and cut the password: remove the comment, or use "
-                    "requirepass-file",
-                    NULL);
+    if (*start == '[') {
+        reader_fail(reader, number, "sections are not supported; expected key = value, not ", key);
+    } else if (*after == '\0') {
+        reader_fail(reader, number, "expected key = value", NULL);
+    } else if (*after != '=' && *after != ':') {
+        reader_fail(reader, number, "expected = after ", key);
+    } else if (size == 0) {
+        reader_fail(reader, number, "unknown key ", key);
+    } else {
+        memcpy(reader->name, key, sizeof(key));
+        reader->name_number = number;
+        reader_add(reader, after + 1);
     }
-}
-
-static bool reader_line(struct file_reader *reader)
-{
-    int byte = '\0';
-    reader->at = reader->size = 0;
-    reader->is_continuation = false;
-    while (byte != '\n' && (byte = getc(reader->file)) != EOF) {
-        if (reader->size == 0) {
-            reader->number++;
-        }
-        if (byte == '\0' || reader->size == LINE_MAX_SIZE - 1) {
-            reader_fail(reader, reader->number,
-                        byte == '\0' ? "the line holds a NUL byte" : "the line is too long", NULL);
-            return false;
-        }
-        reader->line[reader->size++] = (char)byte;
-    }
-    if (reader->size == 0) {
-        return false;
-    }
-    reader->line[reader->size] = '\0';
-    reader_check_line(reader);
-    if (reader->size > FRAGMENT_MAX) { /* Strip a trailing comment before the line is split. */
-        for (char *at = reader->line; (at = strchr(at, ';')) != NULL; at++) {
-            if (isspace((unsigned char)at[-1]) != 0) {
-                memcpy(at, "\n", 2); /* This overwrites the ';' and the byte after it. */
-                reader->size = strlen(reader->line);
-                break;
-            }
-        }
-    }
-    return true;
-}
-
-/* inih calls this instead of fgets(). */
-static char *reader_next(char *out, int out_size, void *context)
-{
-    struct file_reader *reader = context;
-    if (reader->err != OK || (reader->at == reader->size && !reader_line(reader))) {
-        return NULL;
-    }
-    size_t left = reader->size - reader->at;
-    size_t fragment = left;
-    if (left > FRAGMENT_MAX) {
-        /* Split between two alphanumeric characters: inih strips blanks and treats '#' specially.
-         */
-        const char *from = reader->line + reader->at;
-        fragment = FRAGMENT_MAX;
-        while (fragment > 0 && (isalnum((unsigned char)from[fragment - 1]) == 0 ||
-                                isalnum((unsigned char)from[fragment]) == 0)) {
-            fragment--;
-        }
-        if (fragment == 0) {
-            reader_fail(reader, reader->number, "the line is too long", NULL);
-            return NULL;
-        }
-    }
-    ASSERT((size_t)out_size > FRAGMENT_MAX + 2);
-    reader->is_fragment = reader->at > 0;
-    size_t blank = reader->is_fragment ? 1 : 0;
-    if (reader->is_fragment) {
-        reader->is_continuation = true;
-        out[0] = ' ';
-    }
-    memcpy(out + blank, reader->line + reader->at, fragment);
-    out[blank + fragment] = '\0';
-    reader->at += fragment;
-    return out;
 }
 
 enum err config_file_read(struct options *options, const char *path, struct buf *error)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        buf_printf(error, "%s: cannot be read: %s", path, strerror(errno));
-        return ERR_IO;
+    struct file_reader reader = {.options = options, .error = error, .path = path};
+    struct buf text;
+
+    reader.err = read_text("", path, &text, error);
+    buf_init(&reader.value, SIZE_MAX);
+    char *rest = (char *)text.data;
+    for (unsigned number = 1; reader.err == OK && rest != NULL; number++) {
+        reader_line(&reader, number, strsep(&rest, "\n"));
     }
-    struct file_reader reader = {.file = file, .options = options, .error = error, .path = path};
-    reader.line = mem_alloc(LINE_MAX_SIZE);
-    buf_init(&reader.value, LINE_MAX_SIZE);
-    int result = ini_parse_stream(reader_next, &reader, on_value, &reader);
     reader_set(&reader);
-    if (result != 0) { /* Already reported, unless a key is longer than a fragment. */
-        reader_fail(&reader, reader.number, "expected key = value", NULL);
-    }
-    if (reader.err == OK && ferror(file) != 0) {
-        buf_printf(error, "%s: cannot be read: %s", path, strerror(errno));
-        reader.err = ERR_IO;
-    }
     buf_release(&reader.value);
-    mem_free(reader.line);
-    fclose(file);
+    buf_release(&text);
     return reader.err;
 }
 
@@ -358,7 +367,7 @@ static enum err apply_arguments(struct options *options, int count, char **argum
         if (is_file && files) {
             err = config_file_read(options, value, error);
         } else if (!is_file && !files) {
-            err = options_set(options, key, value, error) == OK ? OK : ERR_INVALID;
+            err = set_typed(options, key, value, error);
         }
         if (err != OK) {
             return err;
@@ -389,9 +398,8 @@ static enum err apply_variables(struct options *options, struct buf *error)
 
     buf_init(&problem, 1024);
     for (unsigned i = 0; err == OK && options_key(i) != NULL; i++) {
-        const char *value = getenv(variable_of(options_key(i), name));
-        if (value != NULL && value[0] != '\0' &&
-            options_set(options, options_key(i), value, &problem) != OK) {
+        const char *value = credential_variable(variable_of(options_key(i), name));
+        if (value != NULL && set_typed(options, options_key(i), value, &problem) != OK) {
             buf_printf(error, "the environment variable %s: ", name);
             buf_put_bytes(error, buf_bytes(&problem));
             err = ERR_INVALID;
@@ -464,27 +472,39 @@ static enum err resolve_password(struct options *options, struct buf *error)
                                     options->requirepass, error);
 }
 
+static bool are_rules_utf8(const char *text, struct buf *problem)
+{
+    for (unsigned number = 1; *text != '\0'; number++) {
+        size_t size = strcspn(text, "\n");
+        if (text[strspn(text, BLANKS)] != '#' &&
+            !json_is_utf8((struct bytes){(const uint8_t *)text, size})) {
+            buf_printf(problem, "line %u: %s", number, NOT_UTF8);
+            return false;
+        }
+        text += size + (text[size] != '\0');
+    }
+    return true;
+}
+
+struct bytes config_file_users(void)
+{
+    return buf_bytes(&users);
+}
+
 static enum err read_users(struct options *options, struct buf *error)
 {
     const char *path = options->users_file;
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        buf_printf(error, "users-file %s: cannot be read: %s", path, strerror(errno));
-        return ERR_IO;
+
+    buf_release(&users);
+    enum err err = read_text("users-file ", path, &users, error);
+    if (err != OK) {
+        return err;
     }
-    size_t size = fread(options->users, 1, sizeof(options->users), file);
-    bool failed = ferror(file) != 0;
-    fclose(file);
-    if (failed || size == sizeof(options->users) || memchr(options->users, '\0', size) != NULL) {
-        buf_printf(error, "users-file %s must be a text file of less than %zu bytes", path,
-                   sizeof(options->users));
-        return ERR_INVALID;
-    }
-    options->users[size] = '\0';
     struct acl *acl = acl_new(&COMMAND_TABLE, options->requirepass);
     struct buf problem;
     buf_init(&problem, 4096);
-    bool good = acl_load(acl, (struct bytes){(const uint8_t *)options->users, size}, &problem);
+    bool good = are_rules_utf8((const char *)users.data, &problem) &&
+                acl_load(acl, buf_bytes(&users), &problem);
     if (!good) {
         buf_printf(error, "users-file %s, %.*s", path, (int)problem.size,
                    (const char *)problem.data);

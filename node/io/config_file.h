@@ -1,9 +1,9 @@
 /* node/io/config_file.h - reads a node's options from files, the environment and the command line.
  *
- * A file has lines of the form `key = value`, without sections. A line that starts with `#` or `;`
- * is a comment, and " ;" starts a comment after a value. An indented line continues the previous
- * value. A later key overrides an earlier one. The environment overrides all files, and the
- * command line overrides both.
+ * A file is UTF-8, and has lines of the form `key = value`, without sections. `#` or `;` begins a
+ * comment at the start of a line or after white space, but not within the quotes around a value.
+ * An indented line continues the previous value, unless it sets an option. A later key overrides
+ * an earlier one. The environment overrides all files, and the command line overrides both.
  *
  * The variable of an option is RINGFORT_ and its name in capitals, with _ for - and the dot. An
  * empty variable counts as unset. Other variables with that prefix are no error, because the
@@ -30,6 +30,9 @@ void config_file_unset_variables(void);
 /* Default node-name to the host name, read the files with passwords, secrets and users, and run
  * options_check(). Return OK, ERR_INVALID or ERR_IO. */
 MUST_CHECK enum err config_file_finish(struct options *options, struct buf *error);
+/* Return the content of the users-file that config_file_finish has last read, which may be empty.
+ * It is valid until the next such call. */
+struct bytes config_file_users(void);
 /* Erase the values of --requirepass from the process's command line, which `ps` shows. `arguments`
  * then points to copies in `arena`. */
 void config_file_hide_passwords(int count, char **arguments, struct arena *arena);

@@ -14,6 +14,9 @@ enum {
     IDLE_S = 10,
     WAIT_MAX_MS = 120 * 1000, /* For replies. It exceeds every request-timeout-ms. */
     MEMORY_MAX = 16 * 1024,   /* The request line and the headers of one connection. */
+    /* libmicrohttpd reads into half of its pool. The rest holds a copy of the cookies, the list of
+     * the headers, and the headers of the response. */
+    POOL_SIZE = 4 * MEMORY_MAX,
     BODY_MAX = 8 * 1024 * 1024,
     REPLY_MAX = BODY_MAX + 64 * 1024,
     BUFFERED_MAX = 8 * BODY_MAX, /* Bodies and replies of all requests together. */
@@ -656,7 +659,7 @@ enum err http_listen(struct http *http, const char *address, const struct certif
             MHD_OPTION_NOTIFY_COMPLETED, on_completed, http, MHD_OPTION_UNESCAPE_CALLBACK,
             keep_escapes, NULL, MHD_OPTION_NOTIFY_CONNECTION, on_connection, http,
             MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-            (size_t)MEMORY_MAX, certificate == NULL ? MHD_OPTION_LISTEN_SOCKET : MHD_OPTION_END, fd,
+            (size_t)POOL_SIZE, certificate == NULL ? MHD_OPTION_LISTEN_SOCKET : MHD_OPTION_END, fd,
             MHD_OPTION_END);
         result = http->daemon == NULL ? UV_ENOMEM : 0;
     }

@@ -1,5 +1,6 @@
 #include "node/io/memory_budget.h"
 #include "node/io/ballast.h"
+#include "node/io/cgroup.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -8,7 +9,6 @@
 
 enum {
     MEGABYTE = 1024 * 1024,
-    PATH_SIZE = 4200, /* For the path of a cgroup. */
     /* Fractions of memory-bytes. docs/reference/resources.md adds them up. */
     CACHE_DIVISOR = 8,
     WRITE_BUFFER_DIVISOR = 64,
@@ -28,66 +28,6 @@ enum {
 
 const char *malloc_conf = "dirty_decay_ms:2000,background_thread:true,max_background_threads:1";
 
-/* Return the number in a file, or UINT64_MAX if there is none, as for "max". */
-static uint64_t number_in(const char *directory, const char *name)
-{
-    char path[PATH_SIZE + 64];
-    unsigned long long number;
-
-    (void)snprintf(path, sizeof(path), "%s/%s", directory, name);
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return UINT64_MAX;
-    }
-    bool is_number = fscanf(file, "%llu", &number) == 1;
-    fclose(file);
-    return is_number ? number : UINT64_MAX;
-}
-
-/* Return the lowest limit of a cgroup and its ancestors. Inside a container, the path may be the
- * host's; then only the root directory exists, and it is the container's cgroup. */
-static uint64_t group_limit(const char *root, const char *group, const char *name)
-{
-    char directory[PATH_SIZE];
-    uint64_t least = UINT64_MAX;
-
-    (void)snprintf(directory, sizeof(directory), "%s%s", root, group);
-    do {
-        least = MIN(least, number_in(directory, name));
-        *strrchr(directory, '/') = '\0';
-    } while (strlen(directory) >= strlen(root));
-    return least;
-}
-
-/* Return the lowest memory limit of this process's cgroups. /proc/self/cgroup has lines such as
- * "4:memory:/group" (version 1) and "0::/group" (version 2). */
-static uint64_t groups_limit(void)
-{
-    char line[PATH_SIZE - 64];
-    uint64_t least = UINT64_MAX;
-    FILE *file = fopen("/proc/self/cgroup", "re");
-
-    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        line[strcspn(line, "\n")] = '\0';
-        const char *kind = strchr(line, ':');
-        const char *group = kind == NULL ? NULL : strchr(kind + 1, ':');
-        if (group == NULL) {
-            continue;
-        }
-        if (group == kind + 1) {
-            least = MIN(least, group_limit("/sys/fs/cgroup", group + 1, "memory.max"));
-            least = MIN(least, group_limit("/sys/fs/cgroup", group + 1, "memory.high"));
-        } else if (strncmp(kind, ":memory:", strlen(":memory:")) == 0) {
-            least = MIN(least,
-                        group_limit("/sys/fs/cgroup/memory", group + 1, "memory.limit_in_bytes"));
-        }
-    }
-    if (file != NULL) {
-        fclose(file);
-    }
-    return least;
-}
-
 static uint64_t machine_bytes(void)
 {
     long pages = sysconf(_SC_PHYS_PAGES);
@@ -106,7 +46,7 @@ static uint64_t rlimit_bytes(void)
 
 uint64_t memory_budget_usable_bytes(void)
 {
-    uint64_t least = MIN(machine_bytes(), groups_limit());
+    uint64_t least = MIN(machine_bytes(), cgroup_memory_bytes(""));
 
     return MAX(MIN(least, rlimit_bytes()), (uint64_t)16 * MEGABYTE);
 }

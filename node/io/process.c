@@ -2,6 +2,7 @@
 
 #include "base/hex.h"
 #include "base/time_units.h"
+#include "node/io/cgroup.h"
 #include "node/io/http.h"
 
 #include <sched.h>
@@ -126,20 +127,13 @@ unsigned process_fit_files(struct log *log, struct options *options, unsigned *h
 
 unsigned process_count_cores(void)
 {
-    unsigned long long quota, period;
     cpu_set_t set;
     long count = sched_getaffinity(0, sizeof(set), &set) == 0 ? CPU_COUNT(&set)
                                                               : sysconf(_SC_NPROCESSORS_ONLN);
     uint64_t cores = (uint64_t)MAX(count, 1L);
-    FILE *file = fopen("/sys/fs/cgroup/cpu.max", "re");
+    uint64_t quota = cgroup_cores("");
 
-    if (file != NULL) {
-        if (fscanf(file, "%llu %llu", &quota, &period) == 2 && period > 0) {
-            cores = MIN(cores, (uint64_t)MAX(quota / period, 1ULL));
-        }
-        fclose(file);
-    }
-    return (unsigned)cores;
+    return (unsigned)MIN(cores, quota);
 }
 
 static void exit_on_signal(int number)

@@ -1,13 +1,16 @@
 #include "node/io/tcp_stream.h"
 
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
 enum {
     OUT_KEEP_SIZE = 4096, /* Buffer memory that an idle stream keeps. */
-    KEEPALIVE_S = 60,
+    KEEPALIVE_S = 60,     /* The idle time before the first probe. */
+    PROBE_INTERVAL_S = 30,
+    PROBES_MAX = 10,
     ENCRYPT_SIZE = 64 * 1024,          /* The most plaintext that is encrypted for one write. */
     CIPHERTEXT_MAX = 4 * ENCRYPT_SIZE, /* Unsent handshake messages and alerts. */
     ENCRYPT_WRITES_MAX = 64,           /* Per stream and flush. */
@@ -407,9 +410,17 @@ void tcp_stream_init(struct tcp_stream *stream, struct loop *loop,
 
 void tcp_stream_start(struct tcp_stream *stream)
 {
+    static const int INTERVAL_S = PROBE_INTERVAL_S, PROBES = PROBES_MAX;
+    uv_os_fd_t fd;
+
     /* Errors are ignored: a broken connection shows in the next read. */
     uv_tcp_nodelay(&stream->tcp, 1);
     uv_tcp_keepalive(&stream->tcp, 1, KEEPALIVE_S);
+    /* With the probes that libuv sets, a gap of ten seconds in the network ends the connection. */
+    if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0) {
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &INTERVAL_S, sizeof(INTERVAL_S));
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &PROBES, sizeof(PROBES));
+    }
     tcp_stream_read(stream, true);
 }
 

@@ -12,7 +12,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { HASH_SIZE = 32 };
+enum {
+    HASH_SIZE = 32,
+    FILE_USERS_MAX = 10000, /* ACL_USERS_MAX limits the users that commands add to these. */
+};
 
 struct acl {
     struct list users;
@@ -459,8 +462,8 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         buf_printf(error, "the user name is longer than %d bytes", ACL_NAME_MAX);
         return false;
     }
-    if (user == NULL && acl->count == ACL_USERS_MAX) {
-        buf_printf(error, "the limit of %d users is reached", ACL_USERS_MAX);
+    if (user == NULL && acl->count > FILE_USERS_MAX) {
+        buf_printf(error, "the limit of %d users is reached", FILE_USERS_MAX);
         return false;
     }
     if (count_rules(rules, count) > ACL_RULES_PER_CHANGE_MAX) {
@@ -598,6 +601,12 @@ static bool load_line(struct acl *acl, struct bytes *line, uint32_t count, struc
         buf_printf(error, "the user is already defined on an earlier line");
         return false;
     }
+    for (uint32_t i = 2; i < count; i++) {
+        if (bytes_equal(line[i], BYTES_LITERAL("#"))) {
+            buf_printf(error, "# begins a password hash here; a comment needs a line of its own");
+            return false;
+        }
+    }
     line[1] = BYTES_LITERAL("reset");
     if (!acl_set_user(acl, name, line + 1, count - 1, error)) {
         redact_rule(error);
@@ -623,7 +632,7 @@ bool acl_load(struct acl *acl, struct bytes text, struct buf *error)
             continue;
         }
         buf_printf(error, "line %u: ", number);
-        if (count < 2 || count == TOKENS_MAX || !bytes_equal(line[0], BYTES_LITERAL("user"))) {
+        if (count < 2 || count == TOKENS_MAX || !bytes_equal_nocase(line[0], "user")) {
             buf_printf(error, "expected `user NAME RULES`, with fewer than %d words", TOKENS_MAX);
             return false;
         }

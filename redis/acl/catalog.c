@@ -225,16 +225,13 @@ void acl_catalog_set_version(struct bytes base, uint64_t version, struct buf *ne
     be64_set(next->data, version);
 }
 
-static uint32_t count_users(const struct acl *acl, struct bytes catalog)
+static uint32_t count_users(struct bytes catalog)
 {
-    struct entry entry, unused;
+    struct entry entry;
     uint32_t count = 0;
 
     for (struct reader in = entries_of(catalog); next_entry(&in, &entry);) {
         count += entry.definition.size > 0;
-    }
-    for (struct reader in = entries_of(configured_of(acl)); next_entry(&in, &entry);) {
-        count += !find(catalog, entry.name, &unused);
     }
     return count;
 }
@@ -244,7 +241,7 @@ bool acl_catalog_set_user(const struct acl *acl, struct bytes base, const struct
 {
     struct bytes name = argv[0], old = definition_of(acl, base, name);
 
-    if (old.size == 0 && count_users(acl, base) >= ACL_USERS_MAX) {
+    if (old.size == 0 && count_users(base) >= ACL_USERS_MAX) {
         buf_printf(error, "the limit of %d users is reached", ACL_USERS_MAX);
         return false;
     }
@@ -306,18 +303,24 @@ void acl_catalog_install(struct acl *acl, struct bytes catalog,
                          const struct acl_catalog_events *events)
 {
     struct buf *installed = &acl_sources(acl)->catalog;
+    struct buf before = *installed;
+    struct entry entry;
 
-    buf_clear(installed);
+    /* Only the users that one of the two catalogs names can change. The configuration may have
+     * thousands of others. */
+    buf_init(installed, SIZE_MAX);
     buf_put_bytes(installed, catalog);
     LIST_FOR_SAFE (item, after, acl_users(acl)) {
         struct acl_user *user = CONTAINER_OF(item, struct acl_user, link);
-        if (definition_of(acl, catalog, user->name).size == 0) {
+        if ((find(catalog, user->name, &entry) || find(buf_bytes(&before), user->name, &entry)) &&
+            definition_of(acl, catalog, user->name).size == 0) {
             events->removing(events->context, user);
             acl_remove(acl, user);
         }
     }
     define_users(acl, catalog, events);
-    define_users(acl, configured_of(acl), events);
+    define_users(acl, buf_bytes(&before), events);
+    buf_release(&before);
 }
 
 void acl_catalog_configure_password(struct acl *acl, const char *password)

@@ -53,13 +53,13 @@
 
 enum { ARENA_BLOCK_SIZE = 64 * 1024, SAMPLE_NS = NS_PER_SECOND };
 
-static struct acl *load_users(const struct options *options)
+static struct acl *load_users(const struct options *options, struct bytes users)
 {
     struct acl *acl = acl_new(&COMMAND_TABLE, options->requirepass);
     struct buf error;
 
     buf_init(&error, 4096);
-    bool is_valid = acl_load(acl, bytes_of(options->users), &error);
+    bool is_valid = acl_load(acl, users, &error);
     ASSERT(is_valid); /* The users were validated when the configuration was loaded. */
     buf_release(&error);
     acl_catalog_init(acl);
@@ -88,8 +88,8 @@ static void on_turn(void *context, struct timer *timer)
     sessions_wake(context, SESSIONS_YIELDED);
 }
 
-struct clients *clients_new(struct options *options, const struct clients_io *io, struct now now,
-                            uint64_t seed)
+struct clients *clients_new(struct options *options, struct bytes users,
+                            const struct clients_io *io, struct now now, uint64_t seed)
 {
     struct clients *clients = mem_alloc_zero(1, sizeof(*clients));
 
@@ -118,7 +118,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     }
     clients->turn = (struct timer){.fire = on_turn, .context = clients};
 
-    clients->acl = load_users(options);
+    clients->acl = load_users(options, users);
     clients->accounts = accounts_new(clients);
     clients->sessions = sessions_new(io->session_number);
     clients->output = output_new();

@@ -31,9 +31,10 @@
 struct clients;
 
 /* Create the client side of a node that starts at `now`. `options` is borrowed and must be valid;
- * CONFIG SET changes it. `io` is copied. `seed` keys the hash tables. */
-struct clients *clients_new(struct options *options, const struct clients_io *io, struct now now,
-                            uint64_t seed);
+ * CONFIG SET changes it. `users` is the valid content of users-file. `io` is copied. `seed` keys
+ * the hash tables. */
+struct clients *clients_new(struct options *options, struct bytes users,
+                            const struct clients_io *io, struct now now, uint64_t seed);
 /* Free everything, including unfinished calls, without closing connections. Not during an event. */
 void clients_free(struct clients *clients);
 

@@ -17,6 +17,7 @@ from tests.support.cases import arguments, main, run_cases
 # A script with semicolons for line breaks, the line of its only mistake, and a part of the message.
 MISTAKES = [
     ("wait 1; splt n1 / n2", 2, "did you mean split?"),
+    ("wait; run echo \ufffd", 2, "not UTF-8"),
     ("sleep 1", 1, "did you mean wait?"),
     ("partition n1 / n2", 1, "did you mean split?"),
     ("run # nothing", 1, "run COMMAND"),
@@ -84,6 +85,20 @@ def steps_get_their_nodes_and_units(_):
     check_equal([step.arguments for step in plan.steps], expected, "the steps")
     check_equal(plan_of("isolate n2; expect rest writable").steps[1].arguments, ("writable", [0, 2]), "the rest")
     check_equal(plan_of("isolate n2; kill n3; expect quorums; wait").steps[2].arguments[1], [[0], [1]], "the sides")
+
+
+def a_script_as_people_type_it_equals_the_clean_one(_):
+    clean = "option sloppy-quorum yes;data 8mb;limit n1 2kb/s;loss n2 5%;clock n3 -1h;wait for Up;run echo A;heal"
+    typed = (
+        '# Ours\rOption Sloppy-Quorum = "True" # why\rDATA 8 MiB\r\nLimit N1 2 KiB/s\rloss n2 5 %\r'
+        "clock n3 -1 H\rWait For Up\rRUN echo A\rHeal\r"
+    )
+    seen = [
+        (plan.options, plan.data_size, [(step.text, step.arguments) for step in plan.steps])
+        for plan in map(plan_of, (typed, clean))
+    ]
+    check_equal(*seen, "the plan")
+    check_equal([arguments for _, arguments in seen[0][2][3:5]], [(0, "Up"), ("echo A",)], "the words with capitals")
 
 
 def faults_of_clients_need_only_their_own_proxy(_):
@@ -225,7 +240,7 @@ def weak_quorums_do_not_prevent_a_run_of_all_scripts(ringfort):
 
 def a_message_has_no_control_characters(ringfort):
     status, output = dry_run(ringfort, "kill \x1b[2J")
-    check(status == 2 and "'\\x1b[2J' names no node" in output, repr(output))
+    check(status == 2 and "'\\x1b[2j' names no node" in output, repr(output))
 
 
 def minutes_must_be_a_duration(ringfort):
@@ -242,6 +257,7 @@ def the_manual_has_every_line(_):
 def body():
     cases = [
         steps_get_their_nodes_and_units,
+        a_script_as_people_type_it_equals_the_clean_one,
         faults_of_clients_need_only_their_own_proxy,
         a_command_keeps_its_whole_line,
         the_standard_faults_have_their_shapes,

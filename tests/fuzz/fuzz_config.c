@@ -22,7 +22,6 @@ enum {
     MODES_COUNT,
     WORDS_MAX = 1024,
     ARGUMENTS_MAX = 32,
-    LINE_SIZE_SAFE = 140,
     MEMORY_FACTOR = 64,
     MEMORY_SLACK = 4 * 1024 * 1024, /* Parsing a member list copies all options. */
 };
@@ -189,9 +188,11 @@ static enum err read_file(struct bytes text, struct options *options)
     return err;
 }
 
-/* Write the options as a configuration file, without passwords. */
-static void write_file(const struct options *options, struct buf *out)
+/* Write the options as a configuration file, without passwords. Return false if a value has a
+ * quote, which may end it early. */
+static bool write_file(const struct options *options, struct buf *out)
 {
+    bool is_exact = true;
     struct arena arena;
 
     arena_init(&arena, 16 * 1024);
@@ -201,24 +202,12 @@ static void write_file(const struct options *options, struct buf *out)
         bool skipped =
             strcmp(key, "requirepass") == 0 || (strcmp(key, "node-name") == 0 && value[0] == '\0');
         if (!skipped) {
-            buf_printf(out, "%s=%s\n", key, value); /* A `;` after a space would start a comment. */
+            buf_printf(out, "%s='%s'\n", key, value);
+            is_exact = is_exact && strchr(value, '\'') == NULL;
         }
     }
     arena_release(&arena);
-}
-
-/* inih reads long lines in parts and needs a place to split them, so some cannot be read. */
-static bool has_long_line(struct bytes text)
-{
-    size_t size = 0;
-
-    for (size_t i = 0; i < text.size; i++) {
-        size = text.data[i] == '\n' ? 0 : size + 1;
-        if (size > LINE_SIZE_SAFE) {
-            return true;
-        }
-    }
-    return false;
+    return is_exact;
 }
 
 /* Check that \r\n line endings give the same result. */
@@ -250,14 +239,10 @@ static void check_file(struct bytes text)
     enum err err = read_file(text, options);
     ASSERT(err == OK || err == ERR_INVALID);
     fuzz_mark(err == OK ? MARK_FILE : MARK_FILE_REFUSED);
-    if (!has_long_line(text) && (text.size == 0 || memchr(text.data, '\r', text.size) == NULL)) {
+    if (text.size == 0 || memchr(text.data, '\r', text.size) == NULL) {
         check_line_ends(text, err, options);
     }
-    write_file(options, &other);
-    /* A continuation line may add text that would be a comment on the first line. */
-    bool comments = memmem(other.data, other.size, " ;", 2) != NULL ||
-                    memmem(other.data, other.size, "\t;", 2) != NULL;
-    if (err == OK && !comments && !has_long_line(buf_bytes(&other))) {
+    if (err == OK && write_file(options, &other)) {
         ASSERT(read_file(buf_bytes(&other), again) == OK);
         memcpy(again->requirepass, options->requirepass, sizeof(again->requirepass));
         check_same(options, again, NULL);
@@ -274,7 +259,7 @@ static bool is_plain(const char *text)
     size_t size = strlen(text);
 
     if (size == 0 || size > 60 || strchr("#;", text[0]) != NULL || strstr(text, " #") != NULL ||
-        (size > 1 && strchr("\"'", text[0]) != NULL && text[size - 1] == text[0])) {
+        strchr("\"'", text[0]) != NULL) {
         return false;
     }
     for (size_t i = 0; i < size; i++) {
@@ -300,8 +285,8 @@ static void check_line(const char *key, const char *value)
     buf_printf(&line, "%s = %s", key, value);
     bool set = options_set(by_set, key, value, &words) == OK;
     bool read = read_file(buf_bytes(&line), by_file) == OK;
-    ASSERT(set == read);
-    ASSERT(memcmp(by_set, by_file, sizeof(*by_set)) == 0);
+    ASSERT(read || !set); /* A file also takes other spellings, such as `true`. */
+    ASSERT((read && !set) || memcmp(by_set, by_file, sizeof(*by_set)) == 0);
     buf_release(&words);
     buf_release(&line);
     mem_free(by_set);

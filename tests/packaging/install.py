@@ -36,6 +36,7 @@ def documented_options(prefix):
 def unit_names_the_installed_files(prefix):
     unit = (prefix / "lib/systemd/system/ringfort.service").read_text()
     check(f"ExecStart={prefix}/bin/ringfort server -c {prefix}/etc/ringfort/ringfort.conf\n" in unit, unit)
+    check("ExecReload=/bin/sh " in unit, "a reload needs no program from procps")
     for name in ("prometheus/alerts.yml", "grafana/ringfort.json"):
         check((prefix / "share/ringfort" / name).exists(), f"{name} is installed")
 

@@ -162,6 +162,12 @@ def repeated_headers_do_not_multiply_memory(node):
         check(b" 431 " in connection.recv(100), "the request is refused")
 
 
+def the_cookies_of_other_applications_are_ignored(node):
+    for count, size in ((1, 8000), (1, 16000), (4, 4000), (180, 80)):
+        cookies = "; ".join(f"c{number}={'v' * size}" for number in range(count))
+        expect(200, node, "GET", "/healthz", user=None, Cookie=cookies)
+
+
 def an_unread_response_counts_with_its_escapes(node):
     expect(204, node, "PUT", "zeros", bytes(3 << 20))  # It has 18 MB as JSON, and the limit is 16 MB.
     with connect(node) as client:
@@ -199,6 +205,7 @@ def body():
                 waiting_requests_do_not_block_the_health_probe,
                 wrong_passwords_do_not_keep_other_clients_out,
                 repeated_headers_do_not_multiply_memory,
+                the_cookies_of_other_applications_are_ignored,
                 an_unread_response_counts_with_its_escapes,
                 a_node_without_a_password_refuses_foreign_host_names,
             ],

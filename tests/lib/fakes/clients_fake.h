@@ -907,7 +907,7 @@ static inline void fake_start(struct fake *fake)
         .delivered_ns = &fake->now.ns,
     };
     fake->budget.limit = &fake->options.clients_max_bytes;
-    fake->clients = clients_new(&fake->options, &io, fake->now, 42);
+    fake->clients = clients_new(&fake->options, bytes_of(fake->options.users), &io, fake->now, 42);
 }
 
 static inline void fake_free(struct fake *fake)

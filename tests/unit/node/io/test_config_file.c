@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/credential.h"
 #include "config/parse.h"
 #include "tests/lib/unit.h"
 
@@ -110,7 +111,6 @@ TEST(an_indented_line_continues_the_value)
     released();
 }
 
-/* inih by itself would cut the line at 200 bytes and lose the rest. */
 TEST(a_long_line_is_read_whole)
 {
     given();
@@ -135,6 +135,9 @@ TEST(a_long_line_is_read_whole)
     released();
 }
 
+#define PASSWORD_OR_COMMENT                                                                        \
+    "' #' or ' ;' may begin a comment or belong to the password; put the password in quotes"
+
 static const struct blame {
     const char *text, *error;
 } BLAMES[] = {
@@ -148,21 +151,29 @@ static const struct blame {
      "ringfort.conf:2: unknown key 'clint-listen'; did you mean client-listen?"},
     {"client-listen 127.0.0.1:6379\n", "ringfort.conf:1: expected = after 'client-listen'"},
     {"requirepass hunter2\n", "ringfort.conf:1: expected = after 'requirepass'"},
-    {"requirepass = a ;b\n", "ringfort.conf:1: ' ;' would begin a comment and cut the password: "
-                             "remove the comment, or use requirepass-file"},
-    {"r = 1\n  requirepass = hunter2\n", "ringfort.conf:2: an indented line continues the previous "
-                                         "value, and requirepass needs a line of its own"},
-    {"requirepass = hunter2\n  r = 1\n", "ringfort.conf:2: an indented line continues the previous "
-                                         "value, and requirepass needs a line of its own"},
+    {"requirepass = a ;b\n", "ringfort.conf:1: " PASSWORD_OR_COMMENT},
+    {"REQUIREPASS = a\t# b\n", "ringfort.conf:1: " PASSWORD_OR_COMMENT},
+    {"requirepass = #a\n", "ringfort.conf:1: " PASSWORD_OR_COMMENT},
+    {"r = 1\n  requirepass hunter2\n", "ringfort.conf:2: expected = after 'requirepass'"},
+    {"requirepass = hunter2\n  more\n", "ringfort.conf:2: an indented line continues the previous "
+                                        "value, and requirepass needs a line of its own"},
     {"r = 1\n\nfrobnicate\n", "ringfort.conf:3: expected key = value"},
     {"r = 1\n[server]\nw = 1\n",
      "ringfort.conf:2: sections are not supported; expected key = value, not '[server]'"},
     {"r =\n", "ringfort.conf:1: r must be a number from 1 to 9, not ''"},
     {"= 3\n", "ringfort.conf:1: unknown key ''"},
-    {"data-dir = \"/srv/data\"\n", "ringfort.conf:1: write this value without quotes"},
-    {"requirepass = 'x y'\nr = 1\n", "ringfort.conf:1: write this value without quotes"},
-    {"r = 1\ndata-dir = /srv/data  # the large one\n",
-     "ringfort.conf:2: a comment that begins with # needs a line of its own"},
+    {"requirepass = 'x y\n", "ringfort.conf:1: the value begins with a quote, but does not end "
+                             "with it; put all of it in quotes"},
+    {"requirepass = \"x\\n\"\n", "ringfort.conf:1: a backslash between double quotes may be meant "
+                                 "as an escape; use single quotes"},
+    {"requirepass = \xe2\x80\x9cx\xe2\x80\x9d",
+     "ringfort.conf:1: the value begins with a typographic quote; use ' or \""},
+    {"# \xe4\r\nrequirepass = \xe4\r\n",
+     "ringfort.conf:2: the text is not UTF-8; save the file as UTF-8"},
+    {"r = 1 2\n", "ringfort.conf:1: r must be a number from 1 to 9, not '1 2'"},
+    {"r = True\n", "ringfort.conf:1: r must be a number from 1 to 9, not 'True'"},
+    {"notify-keyspace-events = EX\n",
+     "ringfort.conf:1: Invalid event class character. Use 'Ag$lshzxeKEtmdn'."},
     {" r = 0\n", "ringfort.conf:1: r must be a number from 1 to 9, not '0'"},
 };
 
@@ -185,20 +196,54 @@ TEST(a_nul_byte_is_refused)
     given();
     write_file("r = 1\nw = 1\0 2\n", 15);
     ck_assert_int_eq(config_file_read(&options, path, &error), ERR_INVALID);
-    ck_assert_str_eq(error_text(), "ringfort.conf:2: the line holds a NUL byte");
+    ck_assert_str_eq(error_text(),
+                     "ringfort.conf:2: the line holds a NUL byte; save the file as UTF-8");
     released();
 }
 
-TEST(a_line_that_is_too_long_or_cannot_be_split_is_refused)
+TEST(a_file_has_at_most_four_megabytes)
 {
+    static char text[(4 << 20) + 2];
+
     given();
-    static char text[270000];
-    memset(text, '-', sizeof(text) - 1);
-    memcpy(text, "r = ", 4);
-    ck_assert_str_eq(read_text(text), "ringfort.conf:1: the line is too long");
-    text[400] = '\0';
-    ck_assert_str_eq(read_text(text), "ringfort.conf:1: the line is too long");
+    memset(text, '#', sizeof(text) - 1);
+    ck_assert_str_eq(read_text(text), "ringfort.conf: the file is larger than 4 MB");
+    ck_assert_str_eq(read_text(text + 1), "");
     released();
+}
+
+TEST(a_file_as_people_type_it_equals_the_clean_one)
+{
+    static const char *const TEXTS[] = {
+        "log-level = warning\nsloppy-quorum = yes\nmax-value-bytes = 8mb\nmaxmemory = 1gb\n"
+        "peer-listen = off\ndata-dir = /My Data\nrequirepass = True\n",
+        "\xef\xbb\xbf# A comment\r\nLog-Level = WARNING\r\nsloppy-quorum = True # why\r\n"
+        "max-value-bytes = 8 MB\t# more\r\nmaxmemory = 1GiB\r\npeer-listen = OFF\r\n"
+        "data-dir = \"/My Data\" # here\r\nrequirepass = 'True' ; it's new\r\n",
+        "# Caf\xe9\r  log-level: 'Warning'\r  sloppy-quorum=on\r  max-value-bytes = \"8 MiB\"\r"
+        "  data-dir = /My Data  \r  maxmemory = 1 gb\r  requirepass = True\r  peer-listen = false"};
+    static struct options clean;
+
+    for (size_t i = 0; i < ARRAY_COUNT(TEXTS); i++) {
+        given();
+        ck_assert_str_eq(read_text(TEXTS[i]), "");
+        if (i == 0) {
+            memcpy(&clean, &options, sizeof(clean));
+        }
+        ck_assert_int_eq(memcmp(&clean, &options, sizeof(clean)), 0);
+        ck_assert_str_eq(options.requirepass, "True");
+        ck_assert_str_eq(read_text("requirepass = ' a #\"b\" ;\\'"), "");
+        ck_assert_str_eq(options.requirepass, " a #\"b\" ;\\");
+        released();
+    }
+}
+
+TEST(a_variable_may_end_with_a_newline)
+{
+    setenv("RINGFORT_PASSWORD", " a b \r\n", 1);
+    ck_assert_str_eq(credential_variable("RINGFORT_PASSWORD"), " a b ");
+    setenv("RINGFORT_PASSWORD", "\n", 1);
+    ck_assert_ptr_null(credential_variable("RINGFORT_PASSWORD"));
 }
 
 TEST(a_missing_file_is_named)
@@ -292,12 +337,31 @@ TEST(a_users_file_is_read_or_its_bad_line_is_named)
     given();
     char expected[256];
     ck_assert_str_eq(with_users("# Who may do what.\nuser app on >p ~app:* +@all\n"), "");
-    ck_assert_ptr_nonnull(strstr(options.users, "user app"));
+    ck_assert_str_eq(with_users("\xef\xbb\xbf# Caf\xe9\rUSER app ON >'p#'\r\n"), "");
+    ck_assert(bytes_equal(config_file_users(), BYTES_LITERAL("# Caf\xe9\nUSER app ON >'p#'\n")));
+    ck_assert_ptr_nonnull(strstr(with_users("\nuser app >\xe9"), "line 2: the text is not UTF-8"));
+    ck_assert_ptr_nonnull(strstr(with_users("user app on # ours"), "a comment needs a line"));
     snprintf(expected, sizeof(expected),
              "users-file %s, line 2: Error in ACL SETUSER modifier '+gte': Unknown command or "
              "category name in ACL",
              path);
     ck_assert_str_eq(with_users("\nuser app +gte"), expected);
+    released();
+}
+
+TEST(a_users_file_may_have_thousands_of_users)
+{
+    struct buf text;
+
+    given();
+    buf_init(&text, SIZE_MAX);
+    for (unsigned i = 0; i < 2000; i++) {
+        buf_printf(&text, "user tenant%u on >p ~t%u:* +@all\n", i, i);
+    }
+    buf_put_u8(&text, '\0');
+    ck_assert_str_eq(with_users((const char *)text.data), "");
+    ck_assert_uint_eq(config_file_users().size, text.size - 1);
+    buf_release(&text);
     released();
 }
 
@@ -359,6 +423,10 @@ TEST(a_password_file_is_read_whole_through_a_link_or_refused)
     ck_assert_int_eq(read_password(link, "\n", 1), ERR_INVALID);
     ck_assert_int_eq(read_password(link, "a\0b", 3), ERR_INVALID);
     ck_assert_int_eq(read_password(link, "a\nb", 3), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "a\rb", 3), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "\xe4", 1), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "\xef\xbb\xbf'x'\r\n", 8), OK);
+    ck_assert_str_eq(options.requirepass, "'x'");
     memset(longest, 'x', sizeof(longest));
     ck_assert_int_eq(read_password(link, longest, sizeof(longest)), ERR_INVALID);
     ck_assert_int_eq(read_password(link, longest, sizeof(longest) - 1), OK);
@@ -436,8 +504,10 @@ UNIT_MAIN(the_environment_overrides_the_file_but_not_the_command_line,
           a_password_file_is_read_whole_through_a_link_or_refused,
           an_error_in_the_users_file_shows_no_password, a_later_line_overrides_an_earlier_one,
           an_indented_line_continues_the_value, a_long_line_is_read_whole, an_error_names_the_line,
-          a_nul_byte_is_refused, a_line_that_is_too_long_or_cannot_be_split_is_refused,
-          a_missing_file_is_named, the_command_line_overrides_the_file_in_any_order,
+          a_nul_byte_is_refused, a_file_has_at_most_four_megabytes,
+          a_file_as_people_type_it_equals_the_clean_one, a_variable_may_end_with_a_newline,
+          a_users_file_may_have_thousands_of_users, a_missing_file_is_named,
+          the_command_line_overrides_the_file_in_any_order,
           a_bad_command_line_is_refused_with_a_message, a_secret_that_others_can_read_is_refused,
           a_public_listener_requires_a_password_for_the_default_user,
           a_users_file_is_read_or_its_bad_line_is_named, a_missing_secret_is_named,

@@ -3,6 +3,7 @@
 #include "base/time_units.h"
 #include "node/io/tcp_stream.h"
 
+#include <netinet/tcp.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -623,7 +624,31 @@ TEST(a_flood_of_connections_does_not_keep_an_iteration_from_ending)
     ck_assert_uint_eq(accepted_count, FLOOD);
 }
 
-UNIT_MAIN(a_flood_of_connections_does_not_keep_an_iteration_from_ending,
+static int tcp_option(int fd, int name)
+{
+    int value = 0;
+
+    ck_assert_int_eq(getsockopt(fd, IPPROTO_TCP, name, &value, &(socklen_t){sizeof(value)}), 0);
+    return value;
+}
+
+TEST(an_idle_connection_is_probed_for_five_minutes)
+{
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+
+    loop_init(&loop,
+              (struct loop_callbacks){NULL, on_event, on_iteration_end, .on_slice = on_slice});
+    tcp_stream_init(&stream, &loop, its_callbacks, OUT_MAX);
+    ck_assert_int_eq(uv_tcp_open(&stream.tcp, fd), 0);
+    tcp_stream_start(&stream);
+    int probing_s = tcp_option(fd, TCP_KEEPINTVL) * tcp_option(fd, TCP_KEEPCNT);
+    ck_assert_int_eq(probing_s, 300);
+    tcp_stream_close(&stream);
+    loop_release(&loop);
+}
+
+UNIT_MAIN(an_idle_connection_is_probed_for_five_minutes,
+          a_flood_of_connections_does_not_keep_an_iteration_from_ending,
           an_overdue_deadline_does_not_wait_unless_it_recurs_without_events,
           the_output_of_one_iteration_leaves_in_one_write,
           an_event_of_a_flush_waits_until_the_flush_is_over,
