@@ -8,7 +8,7 @@
 
 enum {
     MESSAGE_WORK = 32,
-    TURN_MESSAGES_MIN = 16,            /* Other work must not starve the queue. */
+    TURN_MESSAGES_MIN = 16,            /* Progress must not depend on the clock. */
     UNAWAITED_SIZE_MAX = 16 * 1024,    /* A call with larger results waits for its events. */
     UNAWAITED_TOTAL_MAX = 1024 * 1024, /* See outbox_is_full. */
 };
@@ -182,6 +182,7 @@ static void on_turn(void *context, struct timer *timer)
     struct outbox *outbox = clients->outbox;
     unsigned forced_count = TURN_MESSAGES_MIN;
 
+    clients_begin_slice(clients);
     outbox->turns_count++;
     while (!list_empty(&outbox->queue)) {
         struct entry *entry = CONTAINER_OF(outbox->queue.next, struct entry, link);

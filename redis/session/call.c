@@ -727,6 +727,7 @@ static void wake_until(struct clients *clients, uint64_t until_ns)
 
 static void on_timer(void *context, struct timer *timer)
 {
+    clients_begin_slice(context);
     wake_until(context, timers_now_ns(timer->group));
 }
 

@@ -26,7 +26,13 @@ bool clients_event_is_long(struct clients *clients)
     const uint64_t long_ns = 50 * NS_PER_MS; /* Mere load ends an event after a fifth of this. */
 
     return clients->work - clients->step_work >= CLIENTS_STEP_WORK ||
-           clients_read_clock(clients) >= clients->now.ns + long_ns;
+           clients_read_clock(clients) >= MAX(clients->now.ns, clients->slice_ns) + long_ns;
+}
+
+void clients_begin_slice(struct clients *clients)
+{
+    clients->step_work = clients->work;
+    clients->slice_ns = clients_read_clock(clients);
 }
 
 void clients_set_now(struct clients *clients, struct now now)

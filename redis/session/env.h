@@ -131,7 +131,8 @@ struct clients {
     struct now now;
     uint64_t clock_ns;     /* The latest result of clients_read_clock. */
     uint64_t work;         /* The sum of clients_charge. */
-    uint64_t step_work;    /* That sum when `now` last changed, as it does with each step. */
+    uint64_t step_work;    /* That sum when the current step or slice began. */
+    uint64_t slice_ns;     /* The time of the last clients_begin_slice. */
     uint64_t flush_ns;     /* The time in the label of the latest flush. */
     uint64_t event_number; /* Increases with each event. */
     unsigned depth;        /* Nesting of clients_* calls; 0 between events. */
@@ -211,6 +212,9 @@ uint64_t clients_read_clock(struct clients *clients);
  * the clock or by its charged work. One event can complete thousands of reads, or a transaction
  * with a million messages, so work that may be expensive must then be left to a later one. */
 bool clients_event_is_long(struct clients *clients);
+/* Let clients_event_is_long count from here. Each queue of postponed work begins its turn so,
+ * because a queue that comes earlier in every step would otherwise leave it no time. */
+void clients_begin_slice(struct clients *clients);
 /* Write one line to the node's log. */
 void clients_log(const struct clients *clients, enum log_level level, const char *text);
 /* Return the data that binds a causal token to this cluster and to the encoded key `key`. The

@@ -8,6 +8,7 @@
 #include "redis/acl/catalog.h"
 #include "redis/acl/selector.h"
 #include "redis/command/admin/sync.h"
+#include "redis/command/data/pubsub.h"
 #include "redis/pubsub/pubsub.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
@@ -520,8 +521,11 @@ static bool may_keep_waiting(const struct session *session, uint64_t *budget)
     /* A call that can last for any time is exclusive, and has kept its arguments. */
     const struct call *call =
         session->calls.count > 0 ? CONTAINER_OF(session->calls.list.next, struct call, link) : NULL;
-    if (call != NULL && call->command != NULL && !call->done &&
-        (call->path == PATH_BLOCKING || call->command->run == run_sync)) {
+    bool is_running = call != NULL && call->command != NULL && !call->done;
+    if (is_running && !pubsub_may_continue(call, budget)) {
+        return false;
+    }
+    if (is_running && (call->path == PATH_BLOCKING || call->command->run == run_sync)) {
         uint32_t argc;
         const struct bytes *argv =
             command_args_unpack(&session->clients->arena, buf_bytes(&call->args), &argc);

@@ -2,6 +2,7 @@
 
 #include "base/refbuf.h"
 #include "base/time_units.h"
+#include "redis/acl/acl.h"
 #include "redis/discovery/sentinel.h"
 #include "redis/pubsub/outbox.h"
 #include "redis/session/hold.h"
@@ -300,6 +301,22 @@ bool pubsub_is_long_change(const struct session *session, const struct command *
 
     return (ends_all ? session->subscriptions.counts[command->variant] : argc) > SHORT_COUNT_MAX ||
            session->input.request_size > SHORT_SIZE_MAX;
+}
+
+bool pubsub_may_continue(const struct call *call, uint64_t *budget)
+{
+    if (call->command->run != run_subscribe || call->state == NULL) {
+        return true;
+    }
+    const struct long_change *change = call->state;
+    for (struct reader in = change->rest; reader_left(&in) > 0;) {
+        struct bytes name = reader_bytes(&in, reader_be32(&in));
+        if (!acl_may_subscribe(call->session->user, name, change->kind == CHANNEL_PATTERN,
+                               budget)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static enum run change_subscriptions(struct invocation *in, bool subscribes)

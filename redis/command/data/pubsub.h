@@ -39,3 +39,6 @@ void pubsub_await_peers(struct call *call);
  * It must then be the only call of its session. */
 bool pubsub_is_long_change(const struct session *session, const struct command *command,
                            uint32_t argc);
+/* Return false if `call` has yet to subscribe to a name that the rules of its user forbid. `budget`
+ * is that of acl_may_subscribe. */
+bool pubsub_may_continue(const struct call *call, uint64_t *budget);

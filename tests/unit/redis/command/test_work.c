@@ -516,6 +516,47 @@ TEST(many_subscriptions_are_changed_in_slices)
 }
 END_TEST
 
+/* Return a node on which the user `app` of client 2 has begun a SUBSCRIBE that ends with 0059999.
+ */
+static struct fake *fake_with_long_subscribe(void)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect(fake, "ACL SETUSER app on nopass +@all allchannels", "+OK\r\n");
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    expect_of(fake, 2, "AUTH app x", "+OK\r\n");
+    send_numbers(fake, 2, "SUBSCRIBE", 60000, 60000);
+    return fake;
+}
+
+TEST(a_long_subscribe_ends_if_its_user_loses_a_remaining_channel)
+{
+    struct fake *fake = fake_with_long_subscribe();
+
+    expect(fake, "ACL SETUSER app resetchannels &00*", "+OK\r\n");
+    ck_assert(!fake->of[2].closed);
+    expect(fake, "ACL SETUSER app resetchannels &00[0-4]*", "+OK\r\n");
+    ck_assert(fake->of[2].closed);
+    run_steps(fake);
+    expect(fake, "PUBLISH 0059999 m", ":0\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_long_command_leaves_the_messages_of_others_their_slice)
+{
+    struct fake *fake = fake_with_long_subscribe();
+
+    begin_step_with(fake, 0);
+    expect(fake, "EVAL \"for i = 1, 1000 do redis.call('PUBLISH', 'c', 'm') end return 1\" 0", "");
+    fake->now.ns++;
+    timers_run(fake->clients->timers, fake->now);
+    ck_assert_uint_gt(fake->clients->pubsub->reserved_bytes, 0);
+    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+    fake_free(fake);
+}
+END_TEST
+
 TEST(many_subscribers_share_a_long_message)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -566,6 +607,8 @@ UNIT_MAIN(a_command_whose_parts_all_complete_in_one_step_yields,
           a_write_with_few_events_does_not_wait_for_them,
           a_script_with_many_messages_and_subscribers_takes_many_steps,
           a_late_message_disconnects_only_those_that_make_it_expensive,
+          a_long_subscribe_ends_if_its_user_loses_a_remaining_channel,
+          a_long_command_leaves_the_messages_of_others_their_slice,
           many_subscribers_share_a_long_message,
           the_lines_of_a_monitored_script_are_produced_in_slices,
           an_expensive_pattern_disconnects_only_its_subscriber,
