@@ -461,6 +461,8 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     buf_release(&encoded.buf);
     refbuf_release(shared.share);
     clients_charge(clients, (uint64_t)topic->count * DELIVERY_WORK, (uint64_t)count * size);
+    /* The size of a late message must not count against the subscribers that follow. */
+    clients->pubsub->begun_work += (uint64_t)count * size / CLIENTS_BYTES_PER_WORK;
     clients->pubsub->delivered += count;
     return count;
 }

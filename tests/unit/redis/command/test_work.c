@@ -476,6 +476,23 @@ TEST(a_late_message_disconnects_only_those_that_make_it_expensive)
 }
 END_TEST
 
+TEST(a_long_late_message_keeps_the_subscribers_of_a_few_patterns)
+{
+    static uint8_t text[20000];
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    const struct publication message = {
+        .channel = BYTES_LITERAL("c"), .message = {text, sizeof(text)}, .is_late = true};
+
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake_ask(fake, 1, "SUBSCRIBE c");
+    fake_ask(fake, 2, "PSUBSCRIBE other*");
+    clients_on_published(fake->clients, fake->now, &message);
+    ck_assert(!fake->of[2].closed);
+    ck_assert_uint_gt(fake->of[1].out.size, sizeof(text));
+    fake_free(fake);
+}
+END_TEST
+
 static void expect_end(struct fake *fake, uint64_t client, const char *end)
 {
     struct buf *out = &fake->of[client].out;
@@ -607,6 +624,7 @@ UNIT_MAIN(a_command_whose_parts_all_complete_in_one_step_yields,
           a_write_with_few_events_does_not_wait_for_them,
           a_script_with_many_messages_and_subscribers_takes_many_steps,
           a_late_message_disconnects_only_those_that_make_it_expensive,
+          a_long_late_message_keeps_the_subscribers_of_a_few_patterns,
           a_long_subscribe_ends_if_its_user_loses_a_remaining_channel,
           a_long_command_leaves_the_messages_of_others_their_slice,
           many_subscribers_share_a_long_message,
