@@ -2,7 +2,7 @@
  * 2.0 into a new cluster. */
 #include "cli/migrate/migrate.h"
 
-#include "base/hex.h"
+#include "base/hash.h"
 #include "cli/backup/restore.h"
 #include "cli/migrate/old_catalog.h"
 #include "cli/migrate/old_reader.h"
@@ -65,6 +65,19 @@ static int report(const struct migration *migration, const struct restore_result
                : 0;
 }
 
+/* Return a name for the state of the directories, in any order. Repeating an unfinished migration
+ * deletes no key, so it would revive those that the old cluster has deleted since. */
+static const char *identity_of(const struct old_cluster *cluster, struct arena *arena)
+{
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < cluster->count; i++) {
+        const struct old_store *store = cluster->nodes[i].store;
+        sum += hash_seeded((struct bytes){store->node_id, OLD_ID_SIZE}, store->commit);
+    }
+    return arena_printf(arena, "migration-%016" PRIx64, sum);
+}
+
 static int run(const struct old_cluster_options *old, const struct restore_options *options)
 {
     struct migration migration = {.omits_keys = options->omits_keys};
@@ -78,7 +91,7 @@ static int run(const struct old_cluster_options *old, const struct restore_optio
         old_catalog_read(&migration.cluster, &arena, &manifest)) {
         const uint8_t *id = migration.cluster.nodes[0].store->cluster_id;
         const struct restore_source source = {.manifest = &manifest,
-                                              .identity = hex_text(&arena, id, OLD_ID_SIZE),
+                                              .identity = identity_of(&migration.cluster, &arena),
                                               .time_ms = migration.cluster.sources.wall_ms,
                                               .read = read_values,
                                               .context = &migration};
@@ -131,6 +144,10 @@ int migrate_main(int count, char **arguments)
     }
     if (keeps && replaces) {
         (void)flags_refuse("migrate", "--keep and --replace exclude each other");
+        return EXIT_USAGE;
+    }
+    if (old.quorum.n != 0 && old.quorum.w > old.quorum.n) {
+        (void)flags_refuse("migrate", "--w cannot exceed --n");
         return EXIT_USAGE;
     }
     if (options.omits_keys && options.users <= RESTORE_NONE && options.functions <= RESTORE_NONE) {

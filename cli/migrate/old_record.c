@@ -3,12 +3,14 @@
 
 #include "base/hash.h"
 #include "base/hex.h"
+#include "client/flags.h"
 #include "quorum/record/convergent.h"
 #include "quorum/record/key.h"
 #include "quorum/record/rank.h"
 #include "quorum/record/timestamp.h"
 #include "ring/slot.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -211,6 +213,9 @@ void old_reference_read(const struct old_reference *reference, const struct old_
                    hex_encode(reference->id, OLD_ID_SIZE, id));
     int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (file < 0) {
+        if (errno != ENOENT) { /* The caller would only report damage. */
+            (void)flags_refuse("migrate", "cannot read %s: %s", path, strerror(errno));
+        }
         return;
     }
     uint8_t *stored = mem_alloc(PIECE_DISTANCE);

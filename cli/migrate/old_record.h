@@ -48,6 +48,7 @@ bool old_decision_commits(const struct old_decision *decision, struct bytes key,
 /* Decode the payload of a value with OLD_VERSION_LARGE. Return false if it is malformed. */
 MUST_CHECK bool old_reference_decode(struct bytes payload, struct old_reference *out);
 /* Append to `out`, which has whole pieces of the value, those further ones that a store has intact.
- * They end at the first piece that is missing or damaged. */
+ * They end at the first piece that is missing or damaged. Print why an existing file does not open.
+ */
 void old_reference_read(const struct old_reference *reference, const struct old_store *store,
                         struct buf *out);

@@ -58,9 +58,9 @@ static bool lock(struct old_store *store, const char *path)
     const struct flock shared = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
 
     if (access(arena_printf(&store->arena, "%s/CURRENT", path), R_OK) != 0) {
-        return flags_refuse("migrate",
-                            "cannot read %s/CURRENT: %s; give the data-dir of each old node", path,
-                            strerror(errno));
+        return flags_refuse("migrate", "cannot read %s/CURRENT: %s; %s", path, strerror(errno),
+                            errno == EACCES ? "run this as a user that may read the old files"
+                                            : "give the data-dir of each old node");
     }
     store->lock = open(arena_printf(&store->arena, "%s/LOCK", path), O_RDONLY | O_CLOEXEC);
     if (store->lock < 0) { /* A copy may lack the file. */
@@ -149,17 +149,20 @@ static bool read_identity(struct old_store *store)
     return true;
 }
 
-/* Return the number of the last commit that the commit marker knows to be synced, or 0. */
-static uint64_t marked_commit(struct old_store *store)
+/* Set `*commit` to the number of the last commit that the commit marker knows to be synced, or to
+ * 0. Return false after printing an error if there is a marker, and it cannot be opened. */
+static bool read_marked_commit(struct old_store *store, uint64_t *commit)
 {
     const char *name = store->format == DATADIR_FORMAT_OF_1_0 ? "commit-marker" : "anchor";
-    int file = open(arena_printf(&store->arena, "%s/%s", store->directory, name),
-                    O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    const char *path = arena_printf(&store->arena, "%s/%s", store->directory, name);
+    int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     uint8_t slot[COMMIT_MARKER_SLOT_SIZE];
-    uint64_t serial = 0, commit = 0;
+    uint64_t serial = 0;
 
+    *commit = 0;
     if (file < 0) {
-        return 0;
+        return errno == ENOENT ||
+               flags_refuse("migrate", "cannot read %s: %s", path, strerror(errno));
     }
     for (unsigned i = 0; i < COMMIT_MARKER_SLOTS; i++) {
         if (read(file, slot, sizeof(slot)) == sizeof(slot) &&
@@ -167,11 +170,11 @@ static uint64_t marked_commit(struct old_store *store)
                 hash_xxh3((struct bytes){slot, MARKER_CHECKSUM_AT}) &&
             be64_at(slot + MARKER_SERIAL_AT) >= serial) {
             serial = be64_at(slot + MARKER_SERIAL_AT);
-            commit = be64_at(slot + MARKER_COMMIT_AT);
+            *commit = be64_at(slot + MARKER_COMMIT_AT);
         }
     }
     close(file);
-    return commit;
+    return true;
 }
 
 /* RocksDB silently ends the replay at a damaged part of the write-ahead log. */
@@ -179,12 +182,14 @@ static bool find_loss(struct old_store *store, const char *path)
 {
     enum rocks_wal_state wal = rocks_wal_find_gap(path).state;
     struct bytes record;
+    uint64_t marked;
 
-    if (!get_meta(store, "commit", &record)) {
+    if (!get_meta(store, "commit", &record) || !read_marked_commit(store, &marked)) {
         return false;
     }
     struct reader in = reader_of(record);
-    if (wal == ROCKS_WAL_SYNCED_GAP || reader_be64(&in) < marked_commit(store)) {
+    store->commit = reader_be64(&in);
+    if (wal == ROCKS_WAL_SYNCED_GAP || store->commit < marked) {
         store->loss = OLD_LOSS_SYNCED;
     } else if (wal == ROCKS_WAL_UNSYNCED_GAP) {
         store->loss = OLD_LOSS_UNSYNCED;

@@ -24,6 +24,7 @@ struct old_store {
     uint8_t format;
     uint8_t node_id[OLD_ID_SIZE], cluster_id[OLD_ID_SIZE];
     struct bytes initial_ids; /* The node ids of the initial members, by member number. */
+    uint64_t commit;          /* The number of the last one. Each start of the node raises it. */
     enum old_loss loss;
     /* Private. */
     int lock;

@@ -107,6 +107,7 @@ def a_quorum_of_each_partition_is_enough_and_is_needed(cluster):
     directory = recorded(cluster, "1.0", "killed")
     check_refused(cluster, nodes(directory)[:4], "no quorum", "nothing was written")
     check_refused(cluster, ["--w", 1, *nodes(directory)[:6]], "no quorum")
+    load(cluster, "migrate", ["--n", 2, "--w", 3, *nodes(directory)[:4]], 2, "--w cannot exceed --n")
     load(cluster, "migrate", ["--salvage", *nodes(directory)[:4]], 3, "partitions had no quorum")
     check(len(call(cluster, "KEYS", "*")) > 0, "a salvage loads keys")
 
@@ -129,13 +130,16 @@ def a_cluster_with_keys_is_refused_unless_they_are_kept(cluster):
 
 
 def an_incomplete_migration_can_be_repeated(cluster):
-    directory = recorded(cluster, "0.1-strings", "changed")
-    call(cluster, "CONFIG", "SET", "maxmemory", 1)
-    try:
-        load(cluster, "migrate", nodes(directory), 1, "run the same command again")
-    finally:
-        call(cluster, "CONFIG", "SET", "maxmemory", 0)
-    expect(cluster, ["migrate", "-p", cluster[0].port, *nodes(directory)])
+    directory = recorded(cluster, "1.0", "killed")
+    call(cluster, "ACL", "SETUSER", "loader", "on", ">secret", "~*", "+@all", "-acl|setuser")
+    password = pathlib.Path(cluster.root) / "password"
+    password.touch(0o600)
+    password.write_text("secret")
+    login = ["--user", "loader", "--password-file", password]
+    load(cluster, "migrate", [*login, *nodes(directory)], 3, "run the same command again")
+    check(len(call(cluster, "KEYS", "*")) > 1, "the first run has written keys")
+    expect(cluster, ["migrate", "-p", cluster[0].port, *nodes(directory)[1:]], 1, "FLUSHALL")  # The data may differ.
+    expect(cluster, ["migrate", "-p", cluster[0].port, *nodes(directory)[::-1]], 0, "did not finish; repeating it")
     check_replies(cluster, directory)
 
 
@@ -169,6 +173,15 @@ def a_store_that_has_lost_commits_does_not_count(cluster):
         directory = copy_of(cluster, release, "killed")
         flip_byte(max(directory.glob("n1/store/*.log")))
         check_refused(cluster, nodes(directory)[:3] + nodes(directory)[4:], "n1 has lost commits", "no quorum")
+
+
+def a_file_that_does_not_open_is_named(cluster):
+    directory = copy_of(cluster, "0.1-strings", "killed")
+    for pattern, status in (("n?/store/pieces/*", 3), ("n1/anchor", 1)):
+        for path in list(directory.glob(pattern)):
+            path.unlink()
+            path.symlink_to(path.name)  # Unlike a lack of permission, this loop also stops root.
+        load(cluster, "migrate", nodes(directory), status, f"cannot read {directory}/n")
 
 
 def old_backups_are_restored(cluster):
@@ -227,6 +240,7 @@ def body():
                 a_damaged_piece_is_taken_from_another_replica,
                 a_damaged_table_file_needs_a_quorum_of_the_other_replicas,
                 a_store_that_has_lost_commits_does_not_count,
+                a_file_that_does_not_open_is_named,
                 old_backups_are_restored,
                 a_damaged_old_backup_is_refused,
                 a_node_names_the_subcommand_and_changes_nothing,
