@@ -262,6 +262,10 @@ const char *reachability_explain(const struct reachability *all, uint16_t index)
         return "it is running, but its cluster secret differs from this node's: give both the same "
                "secret-file";
     }
+    if (member->dial_failure == DIAL_REFUSED && member->refusal[0] == '\0') {
+        return "it runs a version before 2.3, which cannot share a cluster with this one: see "
+               "docs/operating/upgrade.md";
+    }
     if (member->dial_failure == DIAL_REFUSED) {
         return arena_printf(all->arena, "the node at its address refuses this node: %.*s",
                             (int)strcspn(member->refusal, "\r\n"), member->refusal);

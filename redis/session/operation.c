@@ -86,7 +86,7 @@ static struct observation observation_of(const struct call *call, const struct g
     bool absent = only_reads ? !result->found : op->kind == OP_DEL || op->kind == OP_CAUSAL_DEL;
     bool has_value = !absent && (op->kind == OP_GET || op->kind == OP_INCREMENT);
     bool plain = only_reads ? result->plain : op->kind == OP_SET || op->kind == OP_DEL;
-    /* A linearizable read has waited for W replicas, even if an older node does not report that. */
+    /* A linearizable read has waited for W replicas. */
     bool on_majority = (result->held || (reads && !op->one_round)) &&
                        op->w >= tally_majority_size(view->n) && !op->regional;
     bool weak = op->one_round || call->consistency.one_round;

@@ -64,8 +64,9 @@ static void read_snapshot(const struct layers *layers)
         return;
     }
     restore_point_salvage(point);
-    if (!restore_point_check(point, &progress) || !restore_point_read(point, "decoding", &reader) ||
-        restore_point_print_losses(point)) {
+    const struct restore_source *source = restore_point_source(point);
+    if (!source->check(source->context, &progress) ||
+        !restore_point_read(point, "decoding", &reader) || restore_point_print_losses(point)) {
         fuzz_mark(MARK_BAD_DATA);
     } else if (reader.keys + reader.corrupt_keys > 0) {
         fuzz_mark(reader.corrupt_keys > 0 ? MARK_CORRUPT_KEY : MARK_KEY);

@@ -21,7 +21,7 @@
 {{ .Values.backup.existingSecret | default (printf "%s-backup" (include "ringfort.name" .)) }}
 {{- end }}
 
-{{/* The permissions that `ringfort backup` needs. INFO counts the keys on nodes of release 2.0. */}}
+{{/* The permissions that `ringfort backup` needs. */}}
 {{- define "ringfort.backupRules" -}}
 +rf.snapshot +rf.users +acl|list +rf.config|list +info
 {{- end }}
