@@ -16,6 +16,9 @@
 /* The longest timeout that no option sets, which is that of a partition transfer. */
 enum { WAIT_MIN_MS = 10000 };
 
+/* The slots of a million locks are not in the CPU's cache, so they are fetched this far ahead. */
+enum { PREFETCH_DISTANCE = 16 };
+
 /* A wait is attached to one holder at a time. */
 struct wait {
     struct list link; /* In the `waits` of a holder, or in `ready`. */
@@ -37,6 +40,16 @@ static uint64_t hash_of(const struct locks *locks, struct bytes key)
 static struct lock *chain_of(const struct locks *locks, struct bytes key)
 {
     return locks->by_key.count > 0 ? map_get(&locks->by_key, hash_of(locks, key)) : NULL;
+}
+
+/* Prefetch the slots of `count` locks of a holder, from `lock` on. Return the lock after them. */
+static const struct lock *prefetch(const struct locks *locks, const struct lock *lock,
+                                   unsigned count)
+{
+    for (; lock != NULL && count > 0; lock = lock->next_held, count--) {
+        map_prefetch(&locks->by_key, lock->hash);
+    }
+    return lock;
 }
 
 /* -- Taking and releasing. */
@@ -88,7 +101,10 @@ static void unchain(struct locks *locks, struct lock *lock)
 
 void locks_drop(struct locks *locks, struct lock_holder *holder, const struct lock *kept)
 {
+    const struct lock *ahead = prefetch(locks, holder->first, PREFETCH_DISTANCE);
+
     for (; holder->first != kept; holder->first = holder->first->next_held) {
+        ahead = prefetch(locks, ahead, 1);
         unchain(locks, holder->first);
     }
     if (holder->first == NULL) {
@@ -215,15 +231,39 @@ static bool conflicts(const struct lock *lock, enum lock_mode mode, struct rank 
     return rank_compare(lock->read, read) != 0 && !MUTANT(txn_any_reads_share);
 }
 
-const struct lock_holder *locks_find_rival(const struct locks *locks, const struct lock_holder *own,
-                                           struct bytes key, enum lock_mode mode, struct rank read)
+static const struct lock_holder *rival_in(const struct lock *chain, const struct lock_holder *own,
+                                          struct bytes key, enum lock_mode mode, struct rank read)
 {
-    for (const struct lock *lock = chain_of(locks, key); lock != NULL; lock = lock->next) {
+    for (const struct lock *lock = chain; lock != NULL; lock = lock->next) {
         if (lock->holder != own && conflicts(lock, mode, read) && bytes_equal(lock->key, key)) {
             return lock->holder;
         }
     }
     return NULL;
+}
+
+const struct lock_holder *locks_find_rival(const struct locks *locks, const struct lock_holder *own,
+                                           struct bytes key, enum lock_mode mode, struct rank read)
+{
+    return rival_in(chain_of(locks, key), own, key, mode, read);
+}
+
+const struct lock_holder *locks_find_rival_of_watches(const struct locks *locks,
+                                                      const struct lock_holder *own)
+{
+    const struct lock *ahead = prefetch(locks, own->first, PREFETCH_DISTANCE);
+    const struct lock_holder *last = NULL;
+
+    for (const struct lock *watch = own->first; watch != NULL && locks->count > 0;
+         watch = watch->next_held) {
+        ahead = prefetch(locks, ahead, 1);
+        const struct lock_holder *rival = rival_in(map_get(&locks->by_key, watch->hash), own,
+                                                   watch->key, LOCK_SHARED, watch->read);
+        if (rival != NULL) {
+            last = rival;
+        }
+    }
+    return last;
 }
 
 bool locks_contest(const struct locks *locks, struct bytes key, const struct object *object)

@@ -127,6 +127,9 @@ bool locks_is_slow_commit(const struct locks *locks, const struct lock_holder *h
  * `own` whose lock on `key` conflicts with one of `mode` that has read `read`, or NULL. */
 const struct lock_holder *locks_find_rival(const struct locks *locks, const struct lock_holder *own,
                                            struct bytes key, enum lock_mode mode, struct rank read);
+/* Return a rival that a shared lock would have on any of the keys that `own` watches, or NULL. */
+const struct lock_holder *locks_find_rival_of_watches(const struct locks *locks,
+                                                      const struct lock_holder *own);
 /* Return the lock of mode LOCK_WRITE on `key`, or NULL. */
 struct lock *locks_find_write(const struct locks *locks, struct bytes key);
 /* Return a holder of a lock that passes `filter`, or NULL. */

@@ -461,13 +461,11 @@ static void recheck(struct check *check)
     if (entry->expiry_ms != 0 && entry->expiry_ms <= now_ms && !check->part->ignores_fields) {
         note_objection(check, OUTCOME_CONFLICT);
     }
-    for (const struct lock *watch = entry->holder.first; watch != NULL; watch = watch->next_held) {
-        const struct lock_holder *rival = locks_find_rival(
-            &check->voter->layer->locks, &entry->holder, watch->key, LOCK_SHARED, watch->read);
-        if (rival != NULL) {
-            note_objection(check, OUTCOME_CONFLICT);
-            check->no.blocker = rival->coordinator;
-        }
+    const struct lock_holder *rival =
+        locks_find_rival_of_watches(&check->voter->layer->locks, &entry->holder);
+    if (rival != NULL) {
+        note_objection(check, OUTCOME_CONFLICT);
+        check->no.blocker = rival->coordinator;
     }
 }
 

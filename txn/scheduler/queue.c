@@ -111,6 +111,7 @@ void txn_queue_add_keys(struct txn_queue *queue, struct txn_queue_entry *entry,
                         const struct txn_key *keys, uint32_t count)
 {
     ASSERT(entry->open);
+    map_reserve(&queue->youngest, count);
     for (uint32_t i = 0; i < count; i++) {
         prefetch(queue, keys, count, i);
         struct txn_queue_entry *previous = take_key(queue, entry, keys[i].hash);

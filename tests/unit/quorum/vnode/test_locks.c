@@ -67,6 +67,29 @@ TEST(only_shared_locks_on_the_same_version_are_compatible)
     fixture_release(&fixture);
 }
 
+TEST(a_rival_is_found_on_any_of_many_watched_keys)
+{
+    struct lock watches[40];
+
+    begin();
+    for (unsigned i = 0; i < ARRAY_COUNT(watches); i++) {
+        struct bytes name = bytes_of(arena_printf(&fixture.arena, "{key}%u", i));
+        locks_take(locks, &holders[1], &watches[i], key_encode(&fixture.arena, 0, name), LOCK_WATCH,
+                   RANK_BOTTOM);
+    }
+    ck_assert_ptr_null(locks_find_rival_of_watches(locks, &holders[1]));
+    for (unsigned i = 0; i < ARRAY_COUNT(watches); i++) {
+        for (enum lock_mode held = LOCK_WATCH; held <= LOCK_WRITE; held <<= 1) {
+            take(0, watches[i].key, held);
+            ck_assert_ptr_eq(locks_find_rival_of_watches(locks, &holders[1]),
+                             (held & LOCKS_EXCLUSIVE) != 0 ? &holders[0] : NULL);
+            (void)drop(0);
+        }
+    }
+    (void)drop(1);
+    fixture_release(&fixture);
+}
+
 TEST(reads_wait_for_exclusive_locks_and_writes_for_those_of_several_keys)
 {
     begin();
@@ -148,6 +171,7 @@ TEST(the_number_of_waits_is_limited)
 }
 
 UNIT_MAIN(only_shared_locks_on_the_same_version_are_compatible,
+          a_rival_is_found_on_any_of_many_watched_keys,
           reads_wait_for_exclusive_locks_and_writes_for_those_of_several_keys,
           a_wait_ends_with_the_earlier_locks_whatever_is_locked_later,
           a_range_has_the_locks_of_its_database_and_positions, a_holder_can_keep_its_earlier_locks,
