@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+enum { PREFIX_SIZE_MAX = 64 * 1024 };
+
 static uint8_t fold(uint8_t byte, bool nocase)
 {
     return nocase && byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte;
@@ -117,6 +119,7 @@ struct bytes glob_literal_prefix(struct bytes pattern)
 {
     size_t size = 0;
 
+    pattern.size = MIN(pattern.size, (size_t)PREFIX_SIZE_MAX);
     while (size < pattern.size && memchr("*?[\\", pattern.data[size], 4) == NULL) {
         size++;
     }

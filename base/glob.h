@@ -24,7 +24,8 @@ enum glob_result {
 /* Match `string` against `pattern` and subtract the steps taken, at least one, from `*budget`.
  * Return GLOB_OVER_BUDGET, with `*budget` set to 0, if the steps do not suffice. */
 enum glob_result glob_match(struct bytes pattern, struct bytes string, uint64_t *budget);
-/* Return the part of `pattern` before its first special character. All matches begin with it. */
+/* Return the part of `pattern` before its first special character, but at most 64 KB. All matches
+ * begin with it. */
 struct bytes glob_literal_prefix(struct bytes pattern);
 /* Match the name of a command or an option, ignoring ASCII case. Names are short, so there is no
  * budget; the caller limits the pattern to GLOB_NAME_PATTERN_MAX bytes. */

@@ -546,7 +546,9 @@ static void set_pattern(struct key_scan *scan, struct bytes pattern)
     scan->pattern = (struct bytes){copy, pattern.size};
     scan->all_keys = pattern.size == 1 && pattern.data[0] == '*';
     struct bytes prefix = glob_literal_prefix(pattern);
-    bool has_slot = prefix.size == pattern.size || slot_has_tag(prefix);
+    /* No key has a prefix above KEY_USER_MAX, so any one slot gives the right result. */
+    bool has_slot =
+        prefix.size == pattern.size || prefix.size > KEY_USER_MAX || slot_has_tag(prefix);
     scan->matches_begin = has_slot ? (uint64_t)slot_of(prefix) << 32 : 0;
     scan->matches_end = has_slot ? scan->matches_begin + (1ULL << 32) : POSITION_END;
 }
@@ -585,6 +587,8 @@ static unsigned types_other_than(struct bytes name)
 /* Parse [MATCH pattern] [COUNT count] [TYPE type]. Return false after replying with an error. */
 static bool scan_options(struct invocation *in, struct key_scan *scan)
 {
+    const struct bytes *pattern = NULL; /* Only the last one counts. */
+
     for (uint32_t i = 2; i < in->argc; i += 2) {
         struct bytes word = in->argv[i];
         struct bytes value = invocation_arg(in, i + 1);
@@ -600,13 +604,16 @@ static bool scan_options(struct invocation *in, struct key_scan *scan)
             }
             scan->wanted = (uint32_t)MIN(count, (int64_t)WANTED_MAX);
         } else if (bytes_match_option(word, "MATCH") && has_value) {
-            set_pattern(scan, value);
+            pattern = &in->argv[i + 1];
         } else if (bytes_match_option(word, "TYPE") && has_value) {
             scan->skipped_types = types_other_than(value);
         } else {
             reply_error(&in->reply, member_scan_option_error(word));
             return false;
         }
+    }
+    if (pattern != NULL) {
+        set_pattern(scan, *pattern);
     }
     return true;
 }

@@ -119,5 +119,16 @@ TEST(names_match_in_any_case)
 }
 END_TEST
 
-UNIT_MAIN(patterns_match_what_redis_matches, common_patterns_take_linear_work,
-          quadratic_patterns_stop_at_the_budget, names_match_in_any_case)
+TEST(a_literal_prefix_has_at_most_64_kb)
+{
+    static uint8_t pattern[100000];
+
+    ck_assert_uint_eq(glob_literal_prefix((struct bytes){pattern, sizeof(pattern)}).size, 65536);
+    pattern[65535] = '*';
+    ck_assert_uint_eq(glob_literal_prefix((struct bytes){pattern, sizeof(pattern)}).size, 65535);
+}
+END_TEST
+
+UNIT_MAIN(a_literal_prefix_has_at_most_64_kb, patterns_match_what_redis_matches,
+          common_patterns_take_linear_work, quadratic_patterns_stop_at_the_budget,
+          names_match_in_any_case)
