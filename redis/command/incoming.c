@@ -1,8 +1,10 @@
 #include "redis/command/incoming.h"
 
+#include "redis/command/admin/connection.h"
 #include "redis/command/data/pubsub.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/multi.h"
+#include "redis/pubsub/pubsub.h"
 #include "redis/session/admission.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
@@ -60,7 +62,8 @@ static bool joins_subscription(const struct invocation *in)
     }
     const struct command *command = command_find_called(&in->clients->index, in->argv, 1);
     return command != NULL && command->traits.admission.subscriber &&
-           !pubsub_is_long_change(in->session, command, in->argc);
+           !pubsub_is_long_change(in->session, command, in->argc) &&
+           !(command->run == run_reset && pubsub_has_many(in->session));
 }
 
 static enum session_block refuse_connection(struct invocation *in, const char *error)

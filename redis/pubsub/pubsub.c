@@ -12,6 +12,7 @@
 
 enum { MESSAGE_SLACK = 256 };          /* The framing of a message. */
 enum { COPIED_SIZE_MAX = 256 * 1024 }; /* Of one message, for all subscribers of a topic. */
+enum { FEW_SUBSCRIPTIONS_BYTES = 1024 * 1024 };
 
 /* For clients_charge. A step of glob_match counts like a byte. */
 enum { MESSAGE_WORK = 16, DELIVERY_WORK = 16, LATE_WORK_MAX = 512 };
@@ -290,21 +291,34 @@ void pubsub_unsubscribe_all(struct session *session)
     }
 }
 
-/* Remove subscriptions of a closed session until the step is long. Return true if none remains. */
-static bool sweep_session(struct session *session)
+bool pubsub_has_many(const struct session *session)
+{
+    return session->subscriptions.bytes > FEW_SUBSCRIPTIONS_BYTES;
+}
+
+bool pubsub_unsubscribe_slice(struct session *session)
 {
     for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
         LIST_FOR_SAFE (item, after, &session->subscriptions.lists[i]) {
             subscription_free(CONTAINER_OF(item, struct subscription, session_link));
             clients_charge(session->clients, PUBSUB_CHANGE_WORK, 0);
             if (pubsub_is_subscriber(session) && clients_event_is_long(session->clients)) {
-                timer_set_by(session->clients->timers, &pubsub_of(session)->sweep,
-                             session->clients->now.ns + 1);
                 return false;
             }
         }
     }
     return true;
+}
+
+/* Remove a slice of the subscriptions of a closed session. Return true if none remains. */
+static bool sweep_session(struct session *session)
+{
+    if (pubsub_unsubscribe_slice(session)) {
+        return true;
+    }
+    timer_set_by(session->clients->timers, &pubsub_of(session)->sweep,
+                 session->clients->now.ns + 1);
+    return false;
 }
 
 static void on_sweep(void *context, struct timer *timer)

@@ -96,6 +96,10 @@ void pubsub_confirm(struct session *session);
 void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name);
 /* Remove all subscriptions of the session. */
 void pubsub_unsubscribe_all(struct session *session);
+/* Return true if the session has too many subscriptions to remove them in one step of the loop. */
+bool pubsub_has_many(const struct session *session);
+/* Remove subscriptions of the session until the step is long. Return true if none remains. */
+bool pubsub_unsubscribe_slice(struct session *session);
 /* Do the same for a session that is being closed. Many subscriptions are removed in later steps,
  * and get no messages meanwhile. */
 void pubsub_detach(struct session *session);

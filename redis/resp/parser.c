@@ -329,20 +329,26 @@ static enum resp_result scan_array(struct resp_parser *parser, const struct resp
     return RESP_REQUEST;
 }
 
+inline struct bytes resp_argument_after(struct bytes argument)
+{
+    const uint8_t *at = argument.data + argument.size + strlen("\r\n$");
+    size_t size = 0;
+
+    for (; *at != '\r'; at++) {
+        size = 10 * size + (size_t)(*at - '0');
+    }
+    return (struct bytes){at + 2, size};
+}
+
 /* List the `count` arguments of a request that scan_array has accepted. A second scan of millions
  * of arguments would take several times as long, and all of that in one step of the loop. */
 static void collect_scanned(struct bytes in, uint32_t count, struct resp_args *args)
 {
-    const uint8_t *at = (const uint8_t *)memchr(in.data, '\r', in.size) + 2;
+    struct bytes previous = {memchr(in.data, '\r', in.size), 0}; /* The end of the count. */
 
     args_reserve(args, count);
     for (uint32_t i = 0; i < count; i++) {
-        size_t size = 0;
-        for (at++; *at != '\r'; at++) {
-            size = 10 * size + (size_t)(*at - '0');
-        }
-        args->items[i] = (struct bytes){at + 2, size};
-        at += 2 + size + 2;
+        args->items[i] = previous = resp_argument_after(previous);
     }
     args->count = count;
 }

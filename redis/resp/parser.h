@@ -62,6 +62,9 @@ MUST_CHECK enum resp_result resp_parse(struct resp_parser *parser, const struct 
                                        struct bytes in, struct arena *arena, struct resp_args *args,
                                        size_t *used);
 
+/* Return the argument that follows `argument` in an array that resp_parse has accepted. There must
+ * be one. */
+struct bytes resp_argument_after(struct bytes argument);
 /* Return argument `index` of the incomplete array in `in`, or no bytes if it has not arrived. */
 struct bytes resp_argument_at(struct bytes in, unsigned index);
 /* Discard the rest of an array for which resp_parse has returned RESP_MORE with `args_left` > 0.

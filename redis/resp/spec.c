@@ -355,12 +355,18 @@ enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t
 
 void command_args_pack(struct buf *out, const struct bytes *argv, uint32_t argc)
 {
+    size_t size = argc * sizeof(uint32_t);
+
     for (uint32_t i = 0; i < argc; i++) {
-        uint8_t *at = buf_reserve(out, sizeof(uint32_t) + argv[i].size);
+        size += argv[i].size;
+    }
+    uint8_t *at = argc > 0 ? buf_reserve(out, size) : NULL;
+    for (uint32_t i = 0; i < argc; i++) {
         be32_set(at, (uint32_t)argv[i].size);
         if (argv[i].size > 0) {
             memcpy(at + sizeof(uint32_t), argv[i].data, argv[i].size);
         }
+        at += sizeof(uint32_t) + argv[i].size;
     }
 }
 

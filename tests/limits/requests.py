@@ -141,6 +141,12 @@ def multi(count, command):
     )
 
 
+def reset():
+    """Each confirmation of the SUBSCRIBE is a reply."""
+    count, channels = fill_list("many", (None,))
+    return b"*%d\r\n$9\r\nSUBSCRIBE\r\n" % (count + 1) + channels + encode("RESET"), count + 1
+
+
 def transactions():
     """Yield the cases in which one request stands for many commands."""
     yield "eval", "script", "messages", script(f"200000 do redis.call('PUBLISH', '{CHANNEL}', 'hello')")
@@ -150,6 +156,7 @@ def transactions():
     yield "eval", "script", "keys", script("150000 do redis.call('SET', i, 1)")
     yield "eval", "script", "calls", script("1000000 do redis.call('GET', 'a')")
     yield "eval", "script", "binary values", script("60 do redis.call('SET', i, ARGV[1])", b"\x80" * 1_000_000)
+    yield "reset", "many", "subscriptions", reset
     yield "exec", "multi", "messages", multi(200_000, lambda i: ("PUBLISH", CHANNEL, "hello"))
     yield "exec", "multi", "keys", multi(150_000, lambda i: ("SET", i, 1))
     yield "exec", "multi", "calls", multi(KEYS_MAX, lambda i: ("GET", "a"))

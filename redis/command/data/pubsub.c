@@ -5,6 +5,7 @@
 #include "redis/acl/acl.h"
 #include "redis/discovery/sentinel.h"
 #include "redis/pubsub/outbox.h"
+#include "redis/resp/parser.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
@@ -25,6 +26,9 @@ enum { BARRIER_RETRY_MS = 10 };
 struct long_change {
     struct buf names;   /* In the format of command_args_pack. */
     struct reader rest; /* Those that remain. */
+    /* If this is not NULL, the names are read from it instead, and `previous` precedes the next. */
+    struct refbuf *request;
+    struct bytes previous;
     uint32_t rest_count;
     bool subscribes, ends_all;
     struct pubsub *pubsub; /* It has reserved the room for `rest`, if the command subscribes. */
@@ -238,6 +242,17 @@ static void release_change(struct call *call)
 
     unreserve(change, change->rest_count, reader_left(&change->rest));
     buf_release(&change->names);
+    refbuf_release(change->request);
+}
+
+static struct bytes take_name(struct long_change *change)
+{
+    change->rest_count--;
+    if (change->request != NULL) {
+        change->previous = resp_argument_after(change->previous);
+        return change->previous;
+    }
+    return reader_bytes(&change->rest, reader_be32(&change->rest));
 }
 
 /* Change the next subscription. Return false if none remains. */
@@ -248,8 +263,7 @@ static bool change_following(struct call *call, struct reply *reply)
     if (change->rest_count == 0) {
         return change->ends_all && end_oldest(call, reply);
     }
-    struct bytes name = reader_bytes(&change->rest, reader_be32(&change->rest));
-    change->rest_count--;
+    struct bytes name = take_name(change);
     unreserve(change, 1, sizeof(uint32_t) + name.size);
     change_one(call, reply, change->subscribes, name);
     return true;
@@ -282,7 +296,14 @@ static void begin_long_change(struct invocation *in, bool subscribes)
                                    .pubsub = pubsub_of(in->session),
                                    .kind = in->command->variant};
     buf_init(&change->names, CLIENTS_BUF_SIZE_MAX);
-    command_args_pack(&change->names, in->argv + 1, in->argc - 1);
+    /* pubsub-max-bytes does not limit the names of an UNSUBSCRIBE, so they are not copied. */
+    if (!subscribes && !change->ends_all && in->session->multi == NULL) {
+        change->request = refbuf_retain(pipeline_share_request(in->session, in->argv[0]));
+        change->previous = in->argv[0];
+    }
+    if (change->request == NULL) {
+        command_args_pack(&change->names, in->argv + 1, in->argc - 1);
+    }
     change->rest = reader_of(buf_bytes(&change->names));
     if (subscribes) {
         change->pubsub->reserved_bytes +=

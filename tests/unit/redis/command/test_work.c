@@ -574,6 +574,62 @@ TEST(a_long_command_leaves_the_messages_of_others_their_slice)
 }
 END_TEST
 
+TEST(a_long_unsubscribe_reads_its_names_from_the_request)
+{
+    enum { COUNT = 30000 };
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct buf request;
+
+    fake_ask(fake, 1, "SUBSCRIBE 7 29999 kept");
+    buf_init(&request, SIZE_MAX);
+    buf_printf(&request, "*%u\r\n$11\r\nUNSUBSCRIBE\r\n$0\r\n\r\n", COUNT + 2);
+    for (unsigned i = 0; i < COUNT; i++) {
+        buf_printf(&request, "$%d\r\n%u\r\n", snprintf(NULL, 0, "%u", i), i);
+    }
+    buf_printf(&request, "PING\r\n");
+    /* Only a request that arrives in several reads has a buffer to hand over. */
+    fake_send_bytes(fake, 1, (struct bytes){request.data, 100});
+    fake_send_bytes(fake, 1, (struct bytes){request.data + 100, request.size - 100});
+    buf_release(&request);
+    ck_assert_uint_ge(run_steps(fake), 2);
+    expect_end(fake, 1, "$5\r\n29999\r\n:1\r\n*2\r\n$4\r\npong\r\n$0\r\n\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_reset_ends_many_subscriptions_in_slices)
+{
+    enum { COUNT = 60000 };
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    const struct pubsub *pubsub = fake->clients->pubsub;
+
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    send_numbers(fake, 2, "SUBSCRIBE", COUNT, COUNT);
+    fake_send(fake, 2, "RESET\r\nPING\r\n");
+    run_steps(fake);
+    expect_end(fake, 2, ":60000\r\n+RESET\r\n+PONG\r\n");
+    ck_assert_uint_eq(pubsub->bytes, 0);
+
+    fake_ask(fake, 2, "HELLO 3");
+    send_numbers(fake, 2, "SUBSCRIBE", COUNT, COUNT);
+    run_steps(fake);
+    expect_end(fake, 2, ":60000\r\n");
+    fake_send(fake, 2, "CLIENT REPLY OFF\r\nMULTI\r\nRESET\r\nPING\r\n");
+    ck_assert_uint_gt(pubsub->bytes, 0);
+    ck_assert_uint_ge(run_steps(fake), 2);
+    ck_assert_str_eq(fake_read(fake, 2), "+RESET\r\n+PONG\r\n");
+    ck_assert_uint_eq(pubsub->bytes, 0);
+
+    send_numbers(fake, 2, "SUBSCRIBE", COUNT, COUNT);
+    run_steps(fake);
+    fake_send(fake, 2, "RESET\r\n");
+    clients_on_closed(fake->clients, fake->now, 2);
+    run_steps(fake);
+    ck_assert_uint_eq(pubsub->bytes, 0);
+    fake_free(fake);
+}
+END_TEST
+
 TEST(many_subscribers_share_a_long_message)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -627,7 +683,8 @@ UNIT_MAIN(a_command_whose_parts_all_complete_in_one_step_yields,
           a_long_late_message_keeps_the_subscribers_of_a_few_patterns,
           a_long_subscribe_ends_if_its_user_loses_a_remaining_channel,
           a_long_command_leaves_the_messages_of_others_their_slice,
-          many_subscribers_share_a_long_message,
+          a_long_unsubscribe_reads_its_names_from_the_request,
+          a_reset_ends_many_subscriptions_in_slices, many_subscribers_share_a_long_message,
           the_lines_of_a_monitored_script_are_produced_in_slices,
           an_expensive_pattern_disconnects_only_its_subscriber,
           many_patterns_share_the_budget_of_a_message, a_burst_of_messages_shares_a_budget,
