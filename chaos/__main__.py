@@ -520,9 +520,9 @@ def main():
 
 
 def run_all(given, existing):
-    """Run the scripts, and return the exit status."""
+    """Run the scripts, print the verdict as the last line, and return the exit status."""
     given.saved = []  # The lines that name the files of the reports.
-    failed, statuses = [], []
+    failed, statuses, verdicts = [], [], {}
     try:
         for number, name in enumerate(chosen(given, selected(given))):
             run = run_one(given, name, given.seed + number, existing)
@@ -530,6 +530,7 @@ def run_all(given, existing):
                 raise KeyboardInterrupt
             count("chaos_operations", len(run.load.rows()))
             statuses.append(status_of(run))
+            verdicts.setdefault(statuses[-1], (run.script.name, *verdict_of(run)))
             if statuses[-1] in (BROKEN, APPLICATION_FAILED):
                 failed.append(f"FAILED: {run.script.name}; replay: {run.again}")
         incomplete = f", {statuses.count(INCOMPLETE)} incomplete" * (INCOMPLETE in statuses)
@@ -537,7 +538,12 @@ def run_all(given, existing):
     finally:
         for line in given.saved:
             print(line, flush=True)
-    return min(set(statuses) - {PASSED}, default=PASSED if statuses else BROKEN)
+    status = min(set(statuses) - {PASSED}, default=PASSED if statuses else BROKEN)
+    name, verdict, summary = verdicts.get(status, ("", "failed", "No script has run."))
+    if len(statuses) > 1:
+        summary = f"All {len(statuses)} scripts passed." if status == PASSED else f"{name}: {summary}"
+    print(printable(f"Verdict: {verdict.upper()}. {summary}"), flush=True)
+    return status
 
 
 def status_of(run):

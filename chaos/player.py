@@ -237,7 +237,7 @@ def play_phase(chaos, fault, steps, is_last):
     if fault is None:
         chaos.calm(seconds=seconds, steps=steps)
     elif is_calm(fault):
-        chaos.calm(fault.text, seconds, steps)
+        chaos.calm("healed", seconds, steps)
     else:
         is_skipped = fault.guard is not None and not passes_guard(chaos, fault)
         with chaos.phase(fault.text + " (skipped)" * is_skipped, serves, refuses, seconds, steps=steps):

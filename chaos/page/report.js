@@ -67,13 +67,15 @@ function verdict() {
     element(
       "div.figures",
       figure(violations, "violations", ".failed"),
-      figure(total.ok, "successful requests"),
-      figure(total.refused + total.uncertain + total.unreached, "failed requests"),
+      figure(total.ok, "successful requests of the tool's clients"),
+      figure(total.refused + total.uncertain + total.unreached, "failed requests of the tool's clients"),
       figure(total.stale_reads, "allowed stale reads", ".allowed"),
       figure(overPhases("hints_stored"), "hints"),
       figure(overPhases("read_repairs"), "read repairs"),
       figure(overPhases("reads_with_siblings"), "reads with siblings"),
     ),
+    element("p.note", "The tool's clients keep sending requests to nodes that are down or cut off, and never retry. " +
+      "A failed request is a violation only if its node should have served it."),
   ));
 }
 
@@ -353,8 +355,8 @@ function applicationTraffic() {
   const total = facts.application_total;
   const figures = element(
     "div.figures",
-    figure(total.requests, "requests"),
-    figure(sum(Object.values(total.errors)), "errors", ".failed"),
+    figure(total.requests, "requests of your application"),
+    figure(sum(Object.values(total.errors)), "errors of your application", ".failed"),
     figure(total.connections, "connections"),
     figure(total.reconnections, "reconnections"),
     element("div", element("b", duration(total.p50_ms)), "median latency"),

@@ -65,7 +65,8 @@ def a_false_expectation_outweighs_a_failed_check(ringfort):
         for part in ("the disk of n2 is full", "'expect n3 unwritable'", "FAILED with status 7\n    17"):
             check(part in output, f"the output has {part!r}:\n{output}")
         named = re.findall(r"^(?:kept|facts|report): (.*)$", output, re.MULTILINE)
-        check(all(map(os.path.exists, named)) and output.endswith("/report.html\n"), f"the files exist:\n{output}")
+        check(all(map(os.path.exists, named)) and "/report.html\n" in output, f"the files exist:\n{output}")
+        check(output.splitlines()[-1].startswith("Verdict: FAILED. "), f"the verdict is the last line:\n{output}")
         check({"history.jsonl", "check.log", "n2.log"} <= set(map(os.path.basename, named)), f"{named} are kept")
         check("'expect n1 writable'" not in output, f"the true expectation is met:\n{output}")
         check_nothing_is_left(directory)
