@@ -7,25 +7,30 @@
 #include "redis/types/effects.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
     ARGS_MAX = 32,
     ARG_SIZE_MAX = 128,
+    SCRIPT_SIZE_MAX = 4096,
     LARGE_BYTES = 1024 * 1024, /* Valkey's default for requests and for replies. */
     QUEUED_MIN_US = 10000, /* A command without keys shows its waits if it has queued this long. */
     CLUSTER_ENTRIES = 50,  /* Of RF.SLOWLOG. */
     ENTRY_FIELDS = 6,
+    SLOWEST_PER_COMMAND = 3,
+    SLOWEST_AGE_MAX_MS = 15 * 60 * 1000,
 };
 
 static const uint32_t SLOW_NEVER = UINT32_MAX;
 
-enum log_kind { LOG_SLOW, LOG_LARGE_REQUEST, LOG_LARGE_REPLY, LOG_KINDS_COUNT };
+enum log_kind { LOG_SLOW, LOG_LARGE_REQUEST, LOG_LARGE_REPLY, LOG_SLOWEST, LOG_KINDS_COUNT };
 
 struct slowlog_entry {
     struct list link;
     uint64_t id;
-    uint64_t figure; /* Microseconds in LOG_SLOW, and bytes in the other logs. */
+    uint64_t figure; /* Bytes in the logs of large calls, and microseconds in the others. */
+    const struct command *command;
     struct call_duration duration;
     bool has_waits; /* The reply shows the parts of the duration. */
     int64_t unix_ms;
@@ -38,7 +43,7 @@ struct slowlog_entry {
 
 /* One log. clients->slowlog is an array of them, by enum log_kind. */
 struct slowlog {
-    struct list entries; /* Newest first. */
+    struct list entries; /* Newest first, but in LOG_SLOWEST by descending weight. */
     uint64_t id_next, count;
 };
 
@@ -53,18 +58,24 @@ static struct slowlog *log_of(struct clients *clients, enum log_kind kind)
     return &clients->slowlog[kind];
 }
 
-static void put_arg(struct buf *args, struct bytes word)
+static void put_arg(struct buf *args, struct bytes word, size_t size_max)
 {
-    if (word.size <= ARG_SIZE_MAX) {
+    if (word.size <= size_max) {
         buf_put_be32(args, (uint32_t)word.size);
         buf_put_bytes(args, word);
         return;
     }
     char more[64];
-    snprintf(more, sizeof(more), "... (%zu more bytes)", word.size - ARG_SIZE_MAX);
-    buf_put_be32(args, (uint32_t)(ARG_SIZE_MAX + strlen(more)));
-    buf_put(args, word.data, ARG_SIZE_MAX);
+    snprintf(more, sizeof(more), "... (%zu more bytes)", word.size - size_max);
+    buf_put_be32(args, (uint32_t)(size_max + strlen(more)));
+    buf_put(args, word.data, size_max);
     buf_put(args, more, strlen(more));
+}
+
+static bool is_script(const struct invocation *in, uint32_t i)
+{
+    return i == 1 && in->argv[i].size > ARG_SIZE_MAX &&
+           (bytes_equal_nocase(in->argv[0], "EVAL") || bytes_equal_nocase(in->argv[0], "EVAL_RO"));
 }
 
 void slowlog_capture(struct invocation *in)
@@ -79,17 +90,16 @@ void slowlog_capture(struct invocation *in)
         if (i == ARGS_MAX - 1 && in->argc > ARGS_MAX) {
             char more[64];
             snprintf(more, sizeof(more), "... (%u more arguments)", in->argc - ARGS_MAX + 1);
-            put_arg(args, bytes_of(more));
+            put_arg(args, bytes_of(more), ARG_SIZE_MAX);
         } else {
-            put_arg(args, monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
+            put_arg(args, monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i],
+                    is_script(in, i) ? SCRIPT_SIZE_MAX : ARG_SIZE_MAX);
         }
     }
 }
 
-static void drop_oldest(struct slowlog *log)
+static void drop(struct slowlog *log, struct slowlog_entry *entry)
 {
-    struct slowlog_entry *entry = CONTAINER_OF(log->entries.prev, struct slowlog_entry, link);
-
     ASSERT(log->count > 0);
     list_remove(&entry->link);
     log->count--;
@@ -101,11 +111,11 @@ static void drop_oldest(struct slowlog *log)
 static void trim(struct slowlog *log, uint64_t count_max)
 {
     while (log->count > count_max) {
-        drop_oldest(log);
+        drop(log, CONTAINER_OF(log->entries.prev, struct slowlog_entry, link));
     }
 }
 
-/* Return an empty entry. A full log reuses its oldest entry, which avoids allocations under
+/* Return an empty entry. A full log reuses its last entry, which avoids allocations under
  * overload, when every command is slow. */
 static struct slowlog_entry *entry_new(struct clients *clients, struct slowlog *log)
 {
@@ -121,10 +131,30 @@ static struct slowlog_entry *entry_new(struct clients *clients, struct slowlog *
         entry->address[0] = entry->name[0] = '\0';
     } else {
         entry = mem_alloc_zero(1, sizeof(*entry));
-        buf_init(&entry->args, (size_t)ARGS_MAX * (4 + ARG_SIZE_MAX + 64));
+        buf_init(&entry->args, (size_t)ARGS_MAX * (4 + ARG_SIZE_MAX + 64) + SCRIPT_SIZE_MAX);
         buf_init(&entry->user, ACL_NAME_MAX);
     }
     return entry;
+}
+
+/* Execution counts twice, so that a script outweighs the requests that have waited for it. */
+static uint64_t weight_of(const struct call_duration *duration)
+{
+    return duration->total_us + duration->waits.us[WAIT_EXECUTION];
+}
+
+/* Return the link after which an entry of this duration belongs. */
+static struct list *place_of(struct slowlog *log, enum log_kind kind,
+                             const struct call_duration *duration)
+{
+    struct list *place = &log->entries;
+
+    while (kind == LOG_SLOWEST && place->next != &log->entries &&
+           weight_of(&CONTAINER_OF(place->next, struct slowlog_entry, link)->duration) >=
+               weight_of(duration)) {
+        place = place->next;
+    }
+    return place;
 }
 
 static void add_entry(struct call *call, enum log_kind kind, uint64_t figure,
@@ -136,9 +166,11 @@ static void add_entry(struct call *call, enum log_kind kind, uint64_t figure,
 
     entry->id = log->id_next++;
     entry->figure = figure;
+    entry->command = call->command;
     entry->duration = *duration;
-    entry->has_waits = kind == LOG_SLOW && (command_accesses_data(call->command) ||
-                                            duration->waits.us[WAIT_QUEUE] >= QUEUED_MIN_US);
+    entry->has_waits =
+        (kind == LOG_SLOW || kind == LOG_SLOWEST) &&
+        (command_accesses_data(call->command) || duration->waits.us[WAIT_QUEUE] >= QUEUED_MIN_US);
     entry->unix_ms = clients->now.wall_ms;
     entry->database = call->database;
     buf_put_bytes(&entry->args, buf_bytes(&call->slowlog_args));
@@ -153,9 +185,42 @@ static void add_entry(struct call *call, enum log_kind kind, uint64_t figure,
     if (call->account->user != NULL) { /* The client of a slow command has often left. */
         buf_put_bytes(&entry->user, call->account->user->name);
     }
-    list_push_front(&log->entries, &entry->link);
+    list_push_front(place_of(log, kind, duration), &entry->link);
     log->count++;
     trim(log, clients->options->slowlog_max_len);
+}
+
+/* Return LOG_SLOWEST, without the entries that have become too old. */
+static struct slowlog *slowest_of(struct clients *clients)
+{
+    struct slowlog *log = log_of(clients, LOG_SLOWEST);
+
+    LIST_FOR_SAFE (item, after, &log->entries) {
+        struct slowlog_entry *entry = CONTAINER_OF(item, struct slowlog_entry, link);
+        if (clients->now.wall_ms - entry->unix_ms >= SLOWEST_AGE_MAX_MS) {
+            drop(log, entry);
+        }
+    }
+    return log;
+}
+
+/* A call competes only with those of its own command, so a flood of others cannot displace it. */
+static void add_if_slowest(struct call *call, const struct call_duration *duration)
+{
+    struct slowlog *log = slowest_of(call->clients);
+    unsigned rivals_count = 0;
+
+    LIST_FOR (item, &log->entries) {
+        struct slowlog_entry *entry = CONTAINER_OF(item, struct slowlog_entry, link);
+        if (entry->command == call->command && ++rivals_count == SLOWEST_PER_COMMAND) {
+            if (weight_of(&entry->duration) >= weight_of(duration)) {
+                return;
+            }
+            drop(log, entry);
+            break;
+        }
+    }
+    add_entry(call, LOG_SLOWEST, duration->total_us, duration);
 }
 
 void slowlog_add(struct call *call, const struct call_duration *duration)
@@ -167,6 +232,7 @@ void slowlog_add(struct call *call, const struct call_duration *duration)
     }
     if (duration->total_us >= slow_us && slow_us != SLOW_NEVER) {
         add_entry(call, LOG_SLOW, duration->total_us, duration);
+        add_if_slowest(call, duration);
     }
     if (call->request_size >= LARGE_BYTES) {
         add_entry(call, LOG_LARGE_REQUEST, call->request_size, duration);
@@ -224,9 +290,9 @@ static void reply_fields(struct reply *reply, const struct slowlog_entry *entry,
  * entries beyond slowlog-max-len. Return NULL after an error reply. */
 static struct slowlog *requested_log(struct invocation *in)
 {
-    static const char *const NAMES[LOG_KINDS_COUNT] = {"slow", "large-request", "large-reply"};
+    static const char *const NAMES[] = {"slow", "large-request", "large-reply"};
 
-    for (enum log_kind kind = LOG_SLOW; kind < LOG_KINDS_COUNT; kind++) {
+    for (enum log_kind kind = LOG_SLOW; kind < ARRAY_COUNT(NAMES); kind++) {
         if (in->command->variant != SLOWLOG_NAMED ||
             bytes_match_option(in->argv[in->argc - 1], NAMES[kind])) {
             struct slowlog *log = log_of(in->clients, kind);
@@ -282,6 +348,9 @@ enum run run_slowlog_reset(struct invocation *in)
 {
     struct slowlog *log = requested_log(in);
 
+    if (log == log_of(in->clients, LOG_SLOW)) {
+        trim(log_of(in->clients, LOG_SLOWEST), 0);
+    }
     if (log != NULL) {
         trim(log, 0);
         reply_ok(&in->reply);
@@ -291,9 +360,10 @@ enum run run_slowlog_reset(struct invocation *in)
 
 /* ---- RF.SLOWLOG ----
  *
- *     request   databases, whose entries are shown whoever has run them | user
+ *     request   databases, whose entries are shown whoever has run them | user | [1]
  *     item      id | microseconds | database | n | n waits | user | address | name | arguments
  *
+ * A final 1 asks for LOG_SLOWEST. A node of 2.3 ignores it, and responds with its newest entries.
  * The rank of an item is its time in Unix ms. A string is its size and its bytes, and the arguments
  * have the format of an entry. */
 
@@ -319,7 +389,8 @@ bool slowlog_respond(struct clients *clients, struct bytes request, struct buf *
     struct survey_response response = survey_begin_response(request, out);
     uint64_t databases = reader_varint(&response.request);
     struct bytes user = reader_sized(&response.request);
-    struct slowlog *log = log_of(clients, LOG_SLOW);
+    struct slowlog *log =
+        reader_left(&response.request) > 0 ? slowest_of(clients) : log_of(clients, LOG_SLOW);
     unsigned left = response.request.failed ? 0 : CLUSTER_ENTRIES;
     struct buf item;
 
@@ -354,7 +425,7 @@ static bool decode_entry(const struct survey_item *item, struct arena *arena,
     struct reader in = reader_of(item->bytes);
 
     *entry = (struct slowlog_entry){.unix_ms = (int64_t)item->rank, .id = reader_varint(&in)};
-    entry->figure = reader_varint(&in);
+    entry->figure = entry->duration.total_us = reader_varint(&in);
     entry->database = reader_u8(&in);
     for (unsigned i = 0, count = reader_u8(&in); i < count; i++) {
         uint32_t us = (uint32_t)reader_varint(&in);
@@ -398,6 +469,43 @@ static void on_entries(struct call *call, const struct survey_item *items, size_
     call_finish(call);
 }
 
+struct weighed_item {
+    struct survey_item item;
+    uint64_t weight;
+};
+
+/* Items of one member with equal weights keep their order, which is that of their addresses. */
+static int compare_weights(const void *left, const void *right)
+{
+    const struct weighed_item *a = left, *b = right;
+
+    if (a->weight != b->weight) {
+        return a->weight > b->weight ? -1 : 1;
+    }
+    if (a->item.member != b->item.member) {
+        return a->item.member - b->item.member;
+    }
+    return (a->item.bytes.data > b->item.bytes.data) - (a->item.bytes.data < b->item.bytes.data);
+}
+
+static void on_slowest(struct call *call, const struct survey_item *items, size_t count)
+{
+    struct arena *arena = &call->clients->arena;
+    struct weighed_item *weighed = ARENA_ARRAY(arena, struct weighed_item, count + 1);
+    struct survey_item *sorted = ARENA_ARRAY(arena, struct survey_item, count + 1);
+    struct slowlog_entry entry;
+
+    for (size_t i = 0; i < count; i++) {
+        (void)decode_entry(&items[i], arena, &entry); /* on_entries skips a malformed item. */
+        weighed[i] = (struct weighed_item){items[i], weight_of(&entry.duration)};
+    }
+    qsort(weighed, count, sizeof(*weighed), compare_weights);
+    for (size_t i = 0; i < count; i++) {
+        sorted[i] = weighed[i].item;
+    }
+    on_entries(call, sorted, count);
+}
+
 enum run run_rf_slowlog(struct invocation *in)
 {
     const struct acl_user *user = in->session->user;
@@ -406,13 +514,21 @@ enum run run_rf_slowlog(struct invocation *in)
     uint32_t denied_at;
     bool sees_others = acl_may_see(user, (struct acl_sight){.key = NULL}) &&
                        acl_check(user, command, get, 2, &denied_at) == ACL_ALLOWED;
+    bool wants_slowest = in->argc == 2 && bytes_match_option(in->argv[1], "slowest");
     struct buf request;
 
+    if (in->argc > 1 && !wants_slowest) {
+        return invocation_syntax_error(in);
+    }
     buf_init(&request, CLIENTS_BUF_SIZE_MAX);
     buf_put_varint(&request, sees_others ? user->databases : 0);
     buf_put_sized(&request, user->name);
-    survey_start(in->call, &(struct survey){SERVER_TOPIC_SLOWLOG, buf_bytes(&request),
-                                            slowlog_respond, on_entries});
+    if (wants_slowest) {
+        buf_put_u8(&request, 1);
+    }
+    survey_start(in->call,
+                 &(struct survey){SERVER_TOPIC_SLOWLOG, buf_bytes(&request), slowlog_respond,
+                                  wants_slowest ? on_slowest : on_entries});
     buf_release(&request);
     return RUN_STARTED;
 }

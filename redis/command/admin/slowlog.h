@@ -3,6 +3,7 @@
  * COMMANDLOG (Valkey 8.1) has three logs: that of SLOWLOG, and those of requests and of replies of
  * at least 1 MB. Each keeps the newest slowlog-max-len entries. A duration runs from the arrival of
  * the request until its reply, and is divided into queueing, replica wait, disk time and execution.
+ * A fourth log keeps the slowest calls of each command for 15 minutes, however many others follow.
  */
 #pragma once
 
@@ -25,9 +26,9 @@ enum run run_slowlog_get(struct invocation *in);
 enum run run_slowlog_len(struct invocation *in);
 /* SLOWLOG RESET: discard all entries. */
 enum run run_slowlog_reset(struct invocation *in);
-/* RF.SLOWLOG: reply with the newest entries of all nodes, each followed by its node, user and
- * database. Those of other users are shown only to a user who may run SLOWLOG GET and read every
- * key of the database. */
+/* RF.SLOWLOG [SLOWEST]: reply with the newest or the slowest entries of all nodes, each followed by
+ * its node, user and database. Those of other users are shown only to a user who may run SLOWLOG
+ * GET and read every key of the database. */
 enum run run_rf_slowlog(struct invocation *in);
 /* Respond to another node's RF.SLOWLOG (session/survey.h). Return false if `request` is malformed.
  */
