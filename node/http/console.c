@@ -199,6 +199,24 @@ static void on_values(struct exchange *exchange, redisReply *const *replies)
     end_key(out);
 }
 
+/* Return true if a reply to RF.EXPLAIN names the kind of a collection. RF.GET fails for such a key,
+ * which would count as the error of a client. */
+static bool names_collection(const redisReply *reply)
+{
+    static const char *const KINDS[] = {"hash", "list", "set", "zset", "stream", "convergent"};
+    bool is_named = false;
+
+    for (size_t i = 0; i < reply->elements && !is_named; i++) {
+        is_named = names_collection(reply->element[i]);
+        if (i % 2 == 1 && bytes_equal_nocase(exchange_reply_bytes(reply->element[i - 1]), "kind")) {
+            for (size_t k = 0; k < ARRAY_COUNT(KINDS); k++) {
+                is_named |= bytes_equal_nocase(exchange_reply_bytes(reply->element[i]), KINDS[k]);
+            }
+        }
+    }
+    return is_named;
+}
+
 static void on_placement(struct exchange *exchange, redisReply *const *replies)
 {
     struct inspection *inspection = exchange->state;
@@ -211,6 +229,10 @@ static void on_placement(struct exchange *exchange, redisReply *const *replies)
     long long size_max = put_map(&json, NULL, replies[0]);
     inspection->placement = arena_copy_bytes(&exchange->arena, buf_bytes(&json));
     buf_release(&json);
+    if (names_collection(replies[0])) {
+        end_key(begin_key(exchange));
+        return;
+    }
     if (size_max > READ_SIZE_MAX) {
         respond_without_value(exchange, BYTES_LITERAL("TOOLARGE the value exceeds 1 MB"));
         return;
@@ -283,7 +305,8 @@ static bool is_browsing(const struct bytes *argv, unsigned argc)
 {
     static const struct {
         const char *name, *subcommand;
-    } READS[] = {{"SCAN", NULL},       {"TYPE", NULL},         {"PTTL", NULL},
+    } READS[] = {{"SCAN", NULL},       {"HSCAN", NULL},        {"SSCAN", NULL},
+                 {"ZSCAN", NULL},      {"TYPE", NULL},         {"PTTL", NULL},
                  {"MEMORY", "USAGE"},  {"RF.PEEK", NULL},      {"RF.LARGEST", NULL},
                  {"RF.SLOWLOG", NULL}, {"RF.CHANGES", "LIST"}, {"RF.FLUSHED", "SUMMARY"}};
 
@@ -304,10 +327,11 @@ static void run_reads(struct exchange *exchange)
     for (char *rest = body_text(exchange); rest != NULL; ++*count) {
         unsigned argc = parse_command(exchange, strsep(&rest, "\n"), argv, READ_ARGUMENTS_MAX);
         if (argc == 0 || *count == EXCHANGE_COMMANDS_MAX || !is_browsing(argv, argc)) {
-            exchange_fail(exchange, 400, "ERR",
-                          "the body must have up to 150 lines, each with the arguments of SCAN, "
-                          "TYPE, PTTL, MEMORY USAGE, RF.PEEK, RF.LARGEST, RF.SLOWLOG, "
-                          "RF.CHANGES LIST or RF.FLUSHED SUMMARY in hexadecimal, between commas");
+            exchange_fail(
+                exchange, 400, "ERR",
+                "the body must have up to 150 lines, each with the arguments of SCAN, "
+                "HSCAN, SSCAN, ZSCAN, TYPE, PTTL, MEMORY USAGE, RF.PEEK, RF.LARGEST, "
+                "RF.SLOWLOG, RF.CHANGES LIST or RF.FLUSHED SUMMARY in hexadecimal, between commas");
             return;
         }
         exchange_command(exchange, argc, argv);

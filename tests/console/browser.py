@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import select
 import subprocess
 
@@ -47,10 +48,14 @@ class Browser:
         self.session = self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
         for domain in "Runtime", "Log", "Network":
             self.call(f"{domain}.enable")
+        self.call("Security.setIgnoreCertificateErrors", ignore=True)  # A test makes its own authority.
         return self
 
     def __exit__(self, *_):
         stop(self.process)
+
+    def _send(self, command):
+        os.write(self.commands, json.dumps(command).encode() + b"\0")
 
     def _receive(self):
         while b"\0" not in self.input:
@@ -76,18 +81,28 @@ class Browser:
     def call(self, method, **parameters):
         self.serial += 1
         command = {"id": self.serial, "method": method, "params": parameters}
-        os.write(
-            self.commands, json.dumps(command | ({"sessionId": self.session} if self.session else {})).encode() + b"\0"
-        )
+        self._send(command | ({"sessionId": self.session} if self.session else {}))
         while (message := self._receive()).get("id") != self.serial:
             self._on_event(message.get("method"), message.get("params"))
-        check("error" not in message, f"{method}: {message.get('error')}")
+        check("error" not in message, f"{method}: {message}")
         return message["result"]
 
     def evaluate(self, expression):
         result = self.call("Runtime.evaluate", expression=expression, returnByValue=True, awaitPromise=True)
         check("exceptionDetails" not in result, f"{expression}: {result}")
         return result["result"].get("value")
+
+    def open(self, url):
+        self.call("Page.navigate", url=url)
+
+    def reload(self):
+        """Reload the page. The old one is emptied first, so that no check can mistake it for the new one."""
+        self.evaluate("document.body.hidden = true")
+        self.call("Page.reload")
+
+    def press_enter(self):
+        for kind, text in ("keyDown", "\r"), ("keyUp", ""):
+            self.call("Input.dispatchKeyEvent", type=kind, key="Enter", windowsVirtualKeyCode=13, text=text)
 
     def text(self, selector):
         """Return the text of an element, or "" if the element is missing or invisible."""
@@ -101,7 +116,7 @@ class Browser:
             try:
                 return expected in self.text(selector)
             except Failed as failure:
-                if "navigated" not in str(failure):
+                if not re.search("navigated|no such frame", str(failure)):
                     raise
                 return False  # The page is being reloaded.
 

@@ -64,7 +64,7 @@ def open_report(given, browser, name, script, count, options, command=None):
     check(all(pathlib.Path(line.partition(": ")[2]).exists() for line in lines), "every path exists")
     facts = json.loads((folder / "report.json").read_text())
     browser.urls.clear()
-    browser.call("Page.navigate", url=(folder / "report.html").as_uri())
+    browser.open((folder / "report.html").as_uri())
     browser.wait_for("section:first-of-type #summary", facts["summary"])
     for suffix, width, theme in ("dark", 1360, "dark"), ("narrow", 420, "light"), ("light", 1360, "light"):
         browser.screenshot(folder / f"{suffix}.png", width, theme)
@@ -78,6 +78,8 @@ def open_report(given, browser, name, script, count, options, command=None):
 def a_sloppy_quorum_passes_and_shows_hints_and_stale_reads(given, browser):
     facts = open_report(given, browser, "passed", SCRIPTS["isolate-one"], 5, SLOPPY)
     check("Passed" in browser.text("h1") and not browser.text("#violations"), "the run has passed")
+    check("failed requests of the tool's clients" in browser.text("#verdict"), "the tiles say whose requests fail")
+    check_equal([phase["name"] for phase in facts["phases"][-2:]], ["healing", "healed"], "the last phases")
     check("GET" in browser.text("#stale"), "a stale read is shown")
     check_equal(browser.evaluate(PAINTED), 10, "the plots")
     for name in "hints_stored", "hints_delivered", "stale_reads", "reads_with_siblings":

@@ -1,26 +1,35 @@
 """Tests the web console in headless Chromium, and saves a screenshot of each state.
 
     python3 -m tests.console.console RINGFORT DIRECTORY
+
+With RINGFORT_BROWSER=firefox, the tests run in Firefox instead.
 """
 
+import json
+import math
 import os
 import pathlib
 import re
+import secrets
 
 from chaos.support.checks import check, check_equal
 from chaos.support.cluster import Cluster, DemoNode
 from chaos.support.processes import run, spawn, stop
 from chaos.support.waiting import wait_until
 from tests.console.browser import Browser
-from tests.support.cases import arguments, main, run_steps
+from tests.console.firefox import Firefox
+from tests.support.cases import arguments, main, run_cases, run_steps
+from tests.support.certificates import Authority
 
 PASSWORD = "correct horse \u00e9"
 HOSTILE_KEY = b"<img src=x onerror=alert(1)>\xff\0"
+BROWSER = Firefox if os.environ.get("RINGFORT_BROWSER") == "firefox" else Browser
 SHOTS = pathlib.Path(arguments("directory").directory)
 
 
 def origin(cluster):
-    return f"http://127.0.0.1:{cluster[0].port + 2000}/"
+    scheme = "https" if "tls-http" in cluster.options else "http"
+    return f"{scheme}://127.0.0.1:{cluster[0].port + 2000}/"
 
 
 def bench(cluster, *more):
@@ -35,12 +44,24 @@ def rows(browser, table):
 
 
 def an_idle_cluster_is_healthy(cluster, browser):
-    browser.call("Page.navigate", url=origin(cluster))
+    browser.open(origin(cluster))
     browser.wait_for("#health", "Healthy")
     browser.wait_for("#tiles", "3 of 3")
     wait_until(lambda: browser.text(".tile:nth-child(4) strong") == "0", "the request rate is 0")
     check_equal(browser.text("#regions"), "", "the regions of a cluster that has one")
     browser.screenshot(SHOTS / "idle.png")
+
+
+def the_ring_names_its_nodes_in_colors_that_no_state_has(cluster, browser):
+    def colors(legend):
+        texts = browser.evaluate(
+            f"[...document.querySelectorAll('{legend} .swatch')].map(one => getComputedStyle(one).backgroundColor)"
+        )
+        return [list(map(int, re.findall(r"\d+", text))) for text in texts]
+
+    check_equal(browser.text("#ring-members").split(), ["n1", "n2", "n3"], "the legend of the nodes")
+    distances = [math.dist(node, state) for node in colors("#ring-members") for state in colors("#ring-legend")]
+    check(min(distances) > 60, f"the distances between the colors in RGB: {distances}")
 
 
 def an_error_in_drawing_is_shown_and_polling_goes_on(cluster, browser):
@@ -61,7 +82,7 @@ def a_key_shows_its_replicas_and_siblings_as_text(cluster, browser):
                 ("HSET", "..", "field", "value"),
             ]
         )
-    browser.click("[href='#keys']")
+    browser.click("#keys-link")
     for key, expected in (
         (r"<img src=x onerror=alert(1)>\xff\x00", r"<script>alert(1)</script>\xe2\x80\xae"),
         ("..", "1field"),
@@ -86,8 +107,8 @@ def a_key_shows_its_replicas_and_siblings_as_text(cluster, browser):
 def nodes_show_their_resources(cluster, browser):
     browser.wait_for("#nodes tr:first-child td:nth-child(6)", "%")
     browser.wait_for("#nodes tr:first-child td:nth-child(7)", "MB")
-    browser.wait_for("#nodes tr:first-child td:nth-child(14)", "ms")
-    browser.wait_for("#nodes tr:first-child td:nth-child(15)", "0")
+    browser.wait_for("#nodes tr:first-child td:nth-child(15)", "ms")
+    browser.wait_for("#nodes tr:first-child td:nth-child(16)", "0")
     check_equal(
         browser.evaluate("document.querySelector('#nodes td:nth-child(4) .bar > div').style.width"),
         "0%",
@@ -101,7 +122,7 @@ def nodes_show_their_resources(cluster, browser):
 def the_time_of_a_transaction_is_approximate(cluster, browser):
     with cluster[1].connect(60) as client:
         wait_until(lambda: isinstance(client.call("INCR", "visits"), int), "the key is written")
-    browser.click("[href='#keys']")
+    browser.click("#keys-link")
     browser.submit("#inspect", key="visits")
     browser.wait_for("#replicas table", "about ")
     check("unknown time" not in browser.text("#replicas"), browser.text("#replicas"))
@@ -136,7 +157,7 @@ def a_trace_is_a_timeline(cluster, browser):
     browser.wait_for("#timeline code", "<img src=x> y")
     check_equal(browser.evaluate("document.querySelectorAll('main img').length"), 0, "injected elements")
     browser.submit("#trace-form", command="NOSUCH")
-    browser.wait_for("#timeline .error", "unknown command")
+    browser.wait_for("#timeline .error", "unknown option or command")
     browser.submit("#trace-form", command='{"resourceSpans":')
     browser.wait_for("#timeline .error", "not a complete line")
     with cluster[1].connect(60) as client:
@@ -164,7 +185,7 @@ def load_appears_with_its_history(cluster, browser):
         os.path.join(cluster.root, "bench.log"),
     )
     browser.wait_for("#hot-keys li:nth-child(8)", "user:")
-    browser.call("Page.navigate", url=origin(cluster) + "?again")
+    browser.open(origin(cluster) + "?again")
     browser.wait_for("#hot-keys", "user:")
     busy = browser.evaluate(
         "Chart.getChart('chart-requests').data.datasets[1].data.filter(point => point.y > 0).length"
@@ -218,6 +239,12 @@ def users_and_databases_show_the_whole_cluster(cluster, browser):
 
 
 def a_join_can_be_paused_and_resumed(cluster, browser):
+    def has_ended():
+        text = browser.text("section:has(#transfers)")
+        if "n4 is receiving" in text:
+            check_equal(re.findall(r"(\d+) (?:partition|replica)", text), ["192"], "the totals of the transfer")
+        return "Healthy" in browser.text("#health")
+
     node = DemoNode(cluster, 4)
     node.log = os.path.join(cluster.root, "n4.log")
     node.command = [
@@ -247,7 +274,7 @@ def a_join_can_be_paused_and_resumed(cluster, browser):
     browser.screenshot(SHOTS / "join-paused.png")
     browser.click("#pause")
     browser.wait_for("#events", "handoff is resumed")
-    browser.wait_for("#health", "Healthy")
+    wait_until(has_ended, "the join ends", 120)
 
 
 def dead_nodes_are_never_healthy(cluster, browser):
@@ -268,7 +295,7 @@ def dead_nodes_are_never_healthy(cluster, browser):
 
 
 def a_password_requires_a_login(cluster, browser):
-    browser.call("Page.navigate", url=origin(cluster))
+    browser.open(origin(cluster))
     browser.wait_for("#login", "Log in")
     browser.submit("#login", password="wrong")
     browser.wait_for("#login-error", "wrong")
@@ -358,7 +385,7 @@ def fill_with_keys(cluster):
 
 def keys_are_listed_in_pages_by_pattern_type_and_database(cluster, browser):
     fill_with_keys(cluster)
-    browser.call("Page.navigate", url=origin(cluster) + "#keys")
+    browser.open(origin(cluster) + "#keys")
     browser.wait_for("#key-pages", "1–50 of")
     browser.submit("#search", pattern="session:*")
     names = []
@@ -411,7 +438,7 @@ def a_value_of_any_type_is_shown_in_pages(cluster, browser):
     browser.click("#value .last")
     browser.wait_for("#value", f"player:{MEMBERS - 1}\t99999.5")
     browser.evaluate(
-        "document.querySelector('#value input').value = 2001; document.querySelector('#value form').requestSubmit()"
+        "document.querySelector('#value .page').value = 2001; document.querySelector('.pager form').requestSubmit()"
     )
     browser.wait_for("#value tbody tr", "100,000\tplayer:100000")
     browser.screenshot(SHOTS / "keys-zset.png", theme="dark")
@@ -444,7 +471,7 @@ def a_user_sees_only_what_its_acl_allows(cluster, browser):
         client.pipeline(
             ["ACL SETUSER app on >secret ~user:* ~tags +@read -@hash".split(), "ACL SETUSER default >secret".split()]
         )
-    browser.call("Page.reload")
+    open_view(cluster, browser, "keys")
     browser.wait_for("#login", "Log in")
     browser.submit("#login", user="app", password="secret")
     browser.wait_for("#key-pages", "of 2 keys")
@@ -460,13 +487,260 @@ def a_user_sees_only_what_its_acl_allows(cluster, browser):
     browser.wait_for("#key-list", "Not permitted")
 
 
+# ---- One node ----
+
+
+def call(cluster, *commands):
+    with cluster[0].connect(60) as client:
+        return client.pipeline(commands)
+
+
+def open_view(cluster, browser, fragment):
+    """Load a new page, which keeps nothing of an earlier case."""
+    browser.open(f"{origin(cluster)}?{secrets.token_hex(4)}#{fragment}")
+
+
+def listed(browser, expected):
+    browser.wait_for("#browser[aria-busy=false] #key-pages", expected)
+    return [row[0] for row in rows(browser, "#key-list")]
+
+
+def the_address_holds_the_view(cluster, browser):
+    call(cluster, ("SELECT", 3), ("MSET", "user:1", "first", "user:1 &#%+", "second", "user:2", "third"))
+    open_view(cluster, browser, "keys")
+    browser.wait_for("#value", "No key is open")
+    browser.evaluate("database.value = 3; database.dispatchEvent(new Event('change'))")
+    browser.submit("#search", pattern="user:1*")
+    listed(browser, "of 2 keys")
+    for position, value in (1, "first"), (2, "second"):
+        browser.click(f"#key-list tbody tr:nth-child({position})")
+        browser.wait_for("#value pre", value)
+    browser.reload()
+    browser.wait_for("#value pre", "second")
+    browser.wait_for("#key-list .selected", "user:1 &#%+")
+    check_equal(browser.evaluate("[database.value, search.pattern.value]"), ["3", "user:1*"], "the controls")
+    browser.evaluate("history.back()")
+    browser.wait_for("#value pre", "first")
+    browser.click("[href='#overview']")
+    browser.wait_for("#health", "Healthy")
+    browser.click("#keys-link")
+    browser.wait_for("#value pre", "first")
+
+
+def text_of_any_language_is_shown_as_text(cluster, browser):
+    family, persian = "\U0001f468\u200d\U0001f469\u200d\U0001f467", "\u0645\u06cc\u200c\u0631\u0648\u0645"
+    japanese = "\u65e5\u672c\u8a9e" * 4000
+    names = [r"App\Models\User:1", f"App{family}", r"App\x41"]
+    open_view(cluster, browser, "keys")
+    browser.wait_for("#value", "No key is open")
+    for text in family, persian, "co\u00adop":
+        call(cluster, ("MSET", "text", text, "json", f'{{"a":"{text}\u202e"}}'))
+        open_key(browser, "text", "Length")
+        check_equal(browser.text("#value pre"), text, "the text")
+        open_key(browser, "json", f'"a": "{text}\\xe2\\x80\\xae"')
+    call(cluster, ("SET", "text", japanese), ("RPUSH", "cut", "a" + japanese), *[("SET", name, 1) for name in names])
+    open_key(browser, "text", "Length")
+    pages = []
+    for first in "1–", "16,385–", "32,769–":
+        browser.wait_for("#inspection[aria-busy=false] .pager", first)
+        pages.append(browser.text("#value pre"))
+        browser.click("#value .next")
+    check("".join(pages) == japanese, f"the pages begin and end with {[(page[:9], page[-9:]) for page in pages]}")
+    open_key(browser, "cut", "a" + japanese[:99] + "…")
+    browser.submit("#search", pattern="App*")
+    check_equal(set(listed(browser, "of 3 keys")), {*names[:2], r"App\x5cx41"}, "the names")
+    browser.submit("#search", pattern=r"App\Models\User:*")
+    check_equal(listed(browser, "of 1 key"), names[:1], "the matches of a pattern with backslashes")
+
+
+def pages_stay_the_same_and_keep_the_focus(cluster, browser):
+    def turn(expected):
+        browser.press_enter()
+        return listed(browser, expected)
+
+    call(cluster, *[("SET", f"page:{i}", 1) for i in range(555)], ("RPUSH", "list", *range(120)))
+    open_view(cluster, browser, "keys?pattern=page:*&key=list")
+    pages = [listed(browser, "1–50 of")]
+    browser.evaluate("document.querySelector('#key-pages .next').focus()")
+    pages += [turn(f"{first}–") for first in range(51, 556, 50)]
+    check_equal(sorted(sum(pages, [])), sorted(f"page:{i}" for i in range(555)), "the keys of all pages")
+    # Next is disabled on the last page, so Previous has the focus.
+    check_equal([turn(f"–{end} of") for end in range(550, 0, -50)], pages[-2::-1], "the pages on the way back")
+    browser.evaluate("document.querySelector('#value .next').focus()")
+    for expected in "51–100", "101–120":
+        browser.press_enter()
+        browser.wait_for("#value .pager", expected)
+    browser.evaluate("document.querySelector('#key-list button').focus()")
+    browser.press_enter()
+    browser.wait_for("#value", "1byte")
+    check_equal(browser.evaluate("document.activeElement.className"), "key", "the focus after a key is opened")
+
+
+def opening_a_collection_counts_no_error(cluster, browser):
+    call(
+        cluster,
+        ("HSET", "a:hash", "f", "v"),
+        ("RPUSH", "a:list", "v"),
+        ("SADD", "a:set", "v"),
+        ("ZADD", "a:zset", 1, "v"),
+        ("XADD", "a:stream", "*", "f", "v"),
+    )
+    open_view(cluster, browser, "keys")
+    browser.wait_for("#value", "No key is open")
+    before = call(cluster, ("INFO", "errorstats"))
+    for kind in "hash", "list", "set", "zset", "stream":
+        open_key(browser, f"a:{kind}", kind)
+        browser.wait_for("#replicas", kind)
+    check_equal(call(cluster, ("INFO", "errorstats")), before, "the errors")
+
+
+def a_member_can_be_found_and_long_json_is_indented(cluster, browser):
+    fields = [f"field:{i}" for i in range(50_000)]
+    document = {"items": [{"id": i, "name": "\u65e5\u672c" * 9} for i in range(2000)]}
+    call(
+        cluster,
+        ("HSET", "fields", *[word for field in fields for word in (field, f"of {field}")]),
+        ("SADD", "members", *fields[:200]),
+        ("ZADD", "scores", *[word for field in fields[:200] for word in (7, field)]),
+        ("SET", "document", json.dumps(document, ensure_ascii=False)),
+    )
+    open_view(cluster, browser, "keys")
+    browser.wait_for("#value", "No key is open")
+    for key, pattern, expected in (
+        ("members", "*:199", "1–1 of 1 member"),
+        ("scores", "field:42", "field:42\t7"),
+        ("fields", "absent", "No field matches"),
+        ("fields", "field:31337", "field:31337\tof field:31337"),
+    ):
+        open_key(browser, key, "1–50 of")
+        browser.evaluate(f"document.querySelector('#value .pattern').value = '{pattern}'")
+        browser.click("#value button.find")
+        browser.wait_for("#inspection[aria-busy=false]", "Value")
+        while browser.text("#value .next") == "Search further":
+            browser.click("#value .next")
+            browser.wait_for("#inspection[aria-busy=false]", "Value")
+        browser.wait_for("#value", expected)
+    browser.screenshot(SHOTS / "keys-find.png")
+    open_key(browser, "document", '"id": 1999,')
+    check(json.loads(browser.text("#value pre")) == document, "the JSON view has the whole document")
+
+
+def a_trace_runs_once_with_the_quoting_of_redis_cli(cluster, browser):
+    def click(count):
+        browser.evaluate(
+            "document.querySelector('#trace-form button')"
+            f".dispatchEvent(new MouseEvent('click', {{detail: {count}, cancelable: true}}))"
+        )
+        browser.wait_for("#trace-form[aria-busy=false]", "Trace")
+
+    open_view(cluster, browser, "overview")
+    browser.wait_for("#health", "Healthy")
+    browser.evaluate("document.forms['trace-form'].command.value = 'INCR once'")
+    click(1)
+    click(2)
+    browser.evaluate("[1, 2].forEach(() => document.forms['trace-form'].requestSubmit())")
+    browser.wait_for("#trace-form[aria-busy=false]", "Trace")
+    check_equal(call(cluster, ("GET", "once")), [b"2"], "the writes of a slow and of a quick double-click")
+    browser.submit("#trace-form", command=r"""RPUSH quoted "a \"b\"\n\xff\\" 'it\'s \n' "" a\b k="v w" """)
+    browser.wait_for("#timeline h3", "RPUSH took")
+    check_equal(
+        call(cluster, ("LRANGE", "quoted", 0, -1)),
+        [[b'a "b"\n\xff\\', b"it's \\n", b"", b"a\\b", b"k=v w"]],
+        "the arguments",
+    )
+    for line in 'SET once "open', "SET once 'a'b":
+        browser.submit("#trace-form", command=line)
+        browser.wait_for("#timeline .error", "quote")
+
+
+def a_slow_script_stands_out_among_other_slow_requests(cluster, browser):
+    script = f"-- {'A comment. ' * 30}\nlocal n = 0 for i = 1, 3e7 do n = n + 1 end return redis.call('INCR', KEYS[1])"
+    call(cluster, ("CONFIG", "SET", "slowlog-log-slower-than", 0), ("SLOWLOG", "RESET"))
+    call(cluster, ("EVAL", script, 1, "hot"))
+    for _ in range(20):
+        call(cluster, *[("INCR", "hot")] * 50)
+    call(cluster, ("CONFIG", "SET", "slowlog-log-slower-than", 10_000))
+    open_view(cluster, browser, "overview")
+    browser.wait_for("#slowlog-rows tr:first-child", f"EVAL {script} 1 hot")
+    check(
+        browser.evaluate("(cell => cell.scrollWidth <= cell.clientWidth)(document.querySelector('#slowlog .command'))"),
+        "the script fits into its cell",
+    )
+    browser.screenshot(SHOTS / "slow.png", selector="#slowlog")
+    browser.evaluate(
+        "(order => { order.value = 'newest'; order.dispatchEvent(new Event('change')); })(slowlog.querySelector('select'))"
+    )
+    wait_until(lambda: "EVAL" not in browser.text("#slowlog"), "the newest requests are shown", 120)
+
+
+def all_panes_recover_after_a_restart(cluster, browser):
+    call(cluster, ("SET", "survivor", "is back"))
+    open_view(cluster, browser, "overview")
+    browser.wait_for("#health", "Healthy")
+    cluster[0].kill()
+    browser.wait_for("#health", "Unknown")
+    browser.click("#theme")  # This draws the last figures again.
+    check_equal(browser.text("#health-title"), "Unknown", "the verdict")
+    browser.evaluate("localStorage.clear(); location.hash = 'keys?pattern=surv*&key=survivor'")
+    for pane in "#key-list", "#value", "#replicas":
+        browser.wait_for(pane, "does not respond")
+    cluster[0].start()
+    for pane, expected in ("#key-list", "survivor"), ("#value", "is back"), ("#replicas", "responded"):
+        browser.wait_for(pane, expected)
+    browser.click("[href='#overview']")
+    browser.wait_for("#health", "Healthy")
+
+
+def a_changed_password_leads_to_the_login(cluster, browser):
+    with cluster[0].connect(60) as client:
+        client.pipeline([("AUTH", PASSWORD), ("SET", "key", "private")])
+        for rules in "+@read", "+@all":  # Only the page of the second user polls.
+            client.call("ACL", "SETUSER", "app", "reset", "on", ">old", "~*", rules)
+            browser.evaluate("sessionStorage.clear()")
+            open_view(cluster, browser, "keys?key=key")
+            browser.wait_for("#login", "Log in")
+            browser.submit("#login", user="app", password="old")
+            browser.wait_for("#value", "private")
+            client.call("ACL", "SETUSER", "app", "resetpass", ">new")
+            if rules == "+@read":
+                browser.click("#search button")
+            browser.wait_for("#login-error", "wrong")
+            check(
+                not re.search("private|WRONGPASS", browser.evaluate("document.body.textContent")), "the page is clear"
+            )
+            browser.submit("#login", password="new")
+            browser.wait_for("#value", "private")
+
+
+class HttpsCluster(Cluster):
+    """One node with TLS, HTTPS and a password."""
+
+    def __init__(self, binary):
+        super().__init__(binary, 1, {"requirepass": PASSWORD, "tls-http": "yes"})
+        cert, key = Authority(self.root, "ca").issue("server")
+        self.options |= {"tls-cert-file": cert, "tls-key-file": key}
+
+
+def the_console_works_over_https(cluster, browser):
+    open_view(cluster, browser, "overview")
+    browser.wait_for("#login", "Log in")
+    browser.submit("#login", password=PASSWORD)
+    browser.wait_for("#tiles", "1 of 1")
+    check_equal(browser.evaluate("location.protocol"), "https:", "the protocol")
+    browser.submit("#trace-form", command="SET key encrypted")
+    browser.wait_for("#timeline h3", "SET took")
+    browser.click("#keys-link")
+    open_key(browser, "key", "encrypted")
+    browser.wait_for("#replicas", "responded")
+
+
 # ---- Recovery ----
 
 HOSTILE_NAME = b"<img src=x onerror=alert(1)>\xff\xe2\x80\xae"
 
 
 def the_recovery_view_is_empty_at_first(cluster, browser):
-    browser.call("Page.navigate", url=origin(cluster) + "#recovery")
+    browser.open(origin(cluster) + "#recovery")
     for selector, expected in (
         ("#backup-facts", "None yet"),
         ("#holds", "No backup"),
@@ -553,7 +827,7 @@ def the_recovery_view_obeys_the_acl(cluster, browser):
                 "RF.CHANGES CREATE own NOW".split(),
             ]
         )
-    browser.call("Page.navigate", url=origin(cluster) + "?again#recovery")
+    browser.open(origin(cluster) + "?again#recovery")
     browser.wait_for("#login", "Log in")
     browser.submit("#login", user="reader", password="secret")
     browser.wait_for("#consumers", "own")
@@ -570,7 +844,7 @@ def regions_show_a_cut_and_their_lag(cluster, browser):
     def link(word):
         run([cluster.binary, "demo", word, "--port", str(cluster.base)])
 
-    browser.call("Page.navigate", url=origin(cluster))
+    browser.open(origin(cluster))
     browser.wait_for("#health", "Healthy")
     browser.wait_for("#regions > :first-child", "The region of n1")
     cluster.load = spawn(
@@ -593,11 +867,11 @@ def regions_show_a_cut_and_their_lag(cluster, browser):
     browser.wait_for("#health", "Healthy")
 
 
-def test(cluster, claims):
+def test(cluster, claims, run_claims=run_steps):
     cluster.load = None
-    with cluster, Browser(os.path.join(cluster.root, "chromium")) as browser:
+    with cluster, BROWSER(os.path.join(cluster.root, "browser")) as browser:
         try:
-            run_steps(claims, cluster, browser)
+            run_claims(claims, cluster, browser)
         finally:
             if cluster.load is not None and cluster.load.poll() is None:
                 stop(cluster.load)
@@ -612,6 +886,7 @@ def body():
         Cluster(binary, 3, {"partitions": 256, "transfer-bytes-per-second": 65536}),
         [
             an_idle_cluster_is_healthy,
+            the_ring_names_its_nodes_in_colors_that_no_state_has,
             an_error_in_drawing_is_shown_and_polling_goes_on,
             a_key_shows_its_replicas_and_siblings_as_text,
             nodes_show_their_resources,
@@ -648,7 +923,25 @@ def body():
             the_recovery_view_obeys_the_acl,
         ],
     )
-    test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])
+    test(
+        Cluster(binary, 1, {"partitions": 16}, long_timeout=True),
+        [
+            the_address_holds_the_view,
+            text_of_any_language_is_shown_as_text,
+            pages_stay_the_same_and_keep_the_focus,
+            opening_a_collection_counts_no_error,
+            a_member_can_be_found_and_long_json_is_indented,
+            a_trace_runs_once_with_the_quoting_of_redis_cli,
+            a_slow_script_stands_out_among_other_slow_requests,
+            all_panes_recover_after_a_restart,
+        ],
+        run_cases,
+    )
+    test(
+        Cluster(binary, 1, {"requirepass": PASSWORD}),
+        [a_password_requires_a_login, a_changed_password_leads_to_the_login],
+    )
+    test(HttpsCluster(binary), [the_console_works_over_https])
     test(
         Cluster(binary, 6, {"regions": 2, "partitions": 256, "db.0.consistency": "quorum", "db.0.scope": "region"}),
         [regions_show_a_cut_and_their_lag],

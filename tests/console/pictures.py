@@ -24,7 +24,7 @@ WARES = "tins saucers scales jugs timers cosies trays spoons cups kettles".split
 
 
 def open_console(cluster, browser):
-    browser.call("Page.navigate", url=f"http://127.0.0.1:{cluster[0].port + 2000}/")
+    browser.open(f"http://127.0.0.1:{cluster[0].port + 2000}/")
     browser.wait_for("#health", "Healthy")
 
 
@@ -110,7 +110,7 @@ def keys_and_trace(cluster, browser):
     with cluster[0].connect(60) as client:
         fill_shop(client)
     run([cluster.binary, "repair", "-p", str(cluster[0].port)], 120, check_status=False)  # Slots may be busy.
-    browser.click("[href='#keys']")
+    browser.click("#keys-link")
     browser.click("#lists [value=largest]")
     browser.wait_for("#key-list", "leaderboard")
     browser.submit("#inspect", key="cart:1042")
@@ -129,7 +129,7 @@ def chaos_report(binary):
         (folder / "split.chaos").write_text(script)
         run([binary, "chaos", str(folder / "split.chaos"), "--report", name], 120)
         with Browser(str(folder / "chromium")) as browser:
-            browser.call("Page.navigate", url=(folder / "report.html").as_uri())
+            browser.open((folder / "report.html").as_uri())
             browser.wait_for("h1", "Passed")
             browser.screenshot(SHOTS / "chaos-report.png", width=1000, selector="#plots")
 

@@ -10,6 +10,7 @@ export class ApiError extends Error {
   constructor(status, message) {
     super(message);
     this.status = status;
+    this.isTemporary = status === 0 || status >= 500;
   }
 }
 
@@ -21,15 +22,20 @@ export function setCredentials(user, password) {
 export const clearCredentials = () => sessionStorage.removeItem(STORAGE_KEY);
 export const hasCredentials = () => sessionStorage.getItem(STORAGE_KEY) !== null;
 
-// Return the response to a request, or throw an ApiError.
+// Return the response to a request, or throw an ApiError. If the node refuses the current
+// credentials, the window also gets the event "unauthorized".
 export async function request(method, path, body) {
   const headers = { "X-Requested-With": "fetch" }; // This suppresses the browser's login dialog.
-  if (hasCredentials()) {
-    headers.Authorization = sessionStorage.getItem(STORAGE_KEY);
+  const credentials = sessionStorage.getItem(STORAGE_KEY);
+  if (credentials !== null) {
+    headers.Authorization = credentials;
   }
   const response = await fetch(path, { method, headers, body, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => {
     throw new ApiError(0, "The node does not respond.");
   });
+  if (response.status === 401 && credentials === sessionStorage.getItem(STORAGE_KEY)) {
+    dispatchEvent(new Event("unauthorized"));
+  }
   if (!response.ok) {
     const body = await response.json().catch(() => ({ error: response.status, message: response.statusText }));
     throw new ApiError(response.status, `${body.error} ${body.message}`);
@@ -45,7 +51,8 @@ function decodeReply(reply) {
     return format.fromBase64(reply);
   }
   if (reply?.error !== undefined) {
-    return new ApiError(reply.error.startsWith("NOPERM") ? 403 : 400, reply.error);
+    const isRejected = /^(TRYAGAIN|LOADING|BUSY|CLUSTERDOWN) /.test(reply.error);
+    return new ApiError(isRejected ? 503 : reply.error.startsWith("NOPERM") ? 403 : 400, reply.error);
   }
   return Array.isArray(reply) ? reply.map(decodeReply) : reply;
 }

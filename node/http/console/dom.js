@@ -19,6 +19,18 @@ export function fill(parent, children) {
   }
 }
 
+// Replace the children of `parent`. A control that has the focus passes it to the new one with its
+// tag and classes, or to another button of the pager if that one is disabled.
+export function replaceKeepingFocus(parent, children) {
+  const focused = document.activeElement;
+  const selector = parent.contains(focused) && [focused.localName, ...focused.classList].join(".");
+
+  parent.replaceChildren(...children);
+  if (selector) {
+    (parent.querySelector(`${selector}:enabled`) ?? parent.querySelector(":is(.previous, .next):enabled"))?.focus({ preventScroll: true });
+  }
+}
+
 // Return the current value of a color of console.css, such as "good" or "series-0".
 export const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 

@@ -58,18 +58,34 @@ export function bytesOfMember(object, name) {
 const UTF8_RUN = new RegExp("((?:[\\0-\\x7f]|(?:[\\xc2-\\xdf]|\\xe0[\\xa0-\\xbf]|\\xed[\\x80-\\x9f]|(?:[\\xe1-\\xec\\xee\\xef]|" +
   "\\xf0[\\x90-\\xbf]|[\\xf1-\\xf3][\\x80-\\xbf]|\\xf4[\\x80-\\x8f])[\\x80-\\xbf])[\\x80-\\xbf])+)|[^]", "g");
 
+// A name hides no character, except the joiners and tags within emoji and within words of scripts such as Persian.
+const HIDDEN_IN_NAME = /\\(?=x[0-9a-fA-F]{2})|(?!(?<=[^\0-\x7f])(?:\u200c|\u200d|[\u{e0020}-\u{e007f}]))[\p{C}\p{Zl}\p{Zp}]/gu;
+// A text hides neither control characters nor those that reverse the text that follows.
+const HIDDEN_IN_TEXT = /(?![\n\t]|\r\n)[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069\ufeff]/gu;
+
+const charactersOf = (list) => Array.from(list, (byte) => String.fromCharCode(byte)).join("");
+const escapeCharacter = (character) => escapeBytes(encode(character));
+
 function escapeMatches(list, pattern) {
-  const escapeRun = (run) => decode(codesOf(run)).replace(pattern, (character) => escapeBytes(encode(character)));
-  return Array.from(list, (byte) => String.fromCharCode(byte)).join("")
-    .replace(UTF8_RUN, (match, run) => (run === undefined ? escapeBytes([match.charCodeAt(0)]) : escapeRun(run)));
+  const escapeRun = (run) => decode(codesOf(run)).replace(pattern, escapeCharacter);
+  return charactersOf(list).replace(UTF8_RUN, (match, run) => (run === undefined ? escapeBytes([match.charCodeAt(0)]) : escapeRun(run)));
 }
 
-// Return bytes as one line of text. Invalid UTF-8, backslashes, and characters that are invisible or
-// change the direction of the text, become \xNN.
-export const escapeBinary = (list) => escapeMatches(list, /[\\\p{C}\p{Zl}\p{Zp}]/gu);
+// Return bytes as one line of text. Invalid UTF-8, characters that are invisible or change the
+// direction of the text, and a backslash that would begin an escape, become \xNN.
+export const escapeBinary = (list) => escapeMatches(list, HIDDEN_IN_NAME);
 
-// Like escapeBinary, for reading rather than for typing back: line ends, tabs and backslashes stay.
-export const escapeText = (list) => escapeMatches(list, /(?![\n\t]|\r\n)[\p{C}\p{Zl}\p{Zp}]/gu);
+// Like escapeBinary, for reading rather than for typing back: line ends, tabs and soft hyphens stay.
+export const escapeText = (list) => escapeMatches(list, HIDDEN_IN_TEXT);
+
+// Return the beginning of a longer text, without the character that the cut has split.
+export function wholeCharacters(list) {
+  const [part = ""] = charactersOf(list.slice(-3)).match(/(?:[\xc2-\xf4]|[\xe0-\xf4][\x80-\xbf]|[\xf0-\xf4][\x80-\xbf]{2})$/) ?? [];
+  return list.slice(0, list.length - part.length);
+}
+
+// Return `escape` of the first bytes of a text of `size` bytes, with an ellipsis if there are more.
+export const beginning = (escape, list, size) => (list.length < size ? `${escape(wholeCharacters(list))}…` : escape(list));
 
 // Return lines of 16 bytes, each with its offset, in hexadecimal and in ASCII.
 export function hexDump(list, offset) {
@@ -81,19 +97,20 @@ export function hexDump(list, offset) {
   return Array.from({ length: Math.ceil(list.length / 16) }, line).join("\n");
 }
 
-// Return a JSON object or array with indentation, or null for any other text. The tokens are kept as
-// they are, because JSON.parse rounds large numbers and drops repeated names.
-export function indentJson(text) {
+// Return the bytes of a JSON object or array as text with indentation, or null for any other bytes. The
+// tokens are kept as they are, because JSON.parse rounds large numbers and drops repeated names.
+export function indentJson(list) {
   let depth = 0;
   const newLine = (change) => `\n${"  ".repeat(Math.min(depth += change, 20))}`;
   const spaced = (token) => (/^[[{]$/.test(token) ? token + newLine(1) : /^[\]}]$/.test(token) ? newLine(-1) + token
     : token === "," ? token + newLine(0) : token === ":" ? ": " : token);
   try {
-    JSON.parse(text);
+    const text = new TextDecoder("utf-8", { fatal: true }).decode(Uint8Array.from(list));
+    const tokens = typeof JSON.parse(text) === "object" ? text.match(/"[^"\\]*(?:\\[^][^"\\]*)*"|\{\}|\[\]|[[\]{},:]|[^\s[\]{},:"]+/g) : [];
+    return tokens.map(spaced).join("").replace(HIDDEN_IN_TEXT, escapeCharacter) || null;
   } catch {
     return null;
   }
-  return /^\s*[[{]/.test(text) ? text.match(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[[\]{},:]|[^\s[\]{},:"]+/g).map(spaced).join("") : null;
 }
 
 // The inverse of escapeBinary.

@@ -4,9 +4,9 @@ import * as api from "./api.js";
 import { drawCharts } from "./charts.js";
 import { byId } from "./dom.js";
 import * as format from "./format.js";
-import { clearKeys, showKeys } from "./keys.js";
+import { clearKeys, retryKeys, showKeys } from "./keys.js";
 import { drawLinks } from "./links.js";
-import { drawPanels, drawSlowlog, requestRate } from "./panels.js";
+import { drawPanels, drawSlowlog, drawUnknownHealth, requestRate } from "./panels.js";
 import { clearRecovery, drawRecovery, fetchRecovery } from "./recovery.js";
 import { drawRing } from "./ring.js";
 import "./trace.js";
@@ -22,13 +22,17 @@ let history = [];
 let hasOverview = true; // False for a user who may only browse keys.
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-const chosenView = () => ({ "#keys": "keys", "#recovery": "recovery" })[location.hash] ?? "overview";
+const viewOf = (hash) => hash.match(/^#(keys|recovery)(\?|$)/)?.[1] ?? "overview";
+const chosenView = () => viewOf(location.hash);
 
 function draw() {
   if (latest === null) {
     return;
   }
   drawPanels(latest.status, latest.activity); // This also sets the title and the header.
+  if (!byId("problem").hidden) {
+    drawUnknownHealth();
+  }
   drawUsage(latest.activity);
   if (!byId("console").hidden) {
     drawLinks(latest.status);
@@ -66,7 +70,8 @@ async function fetchState() {
   const isSameRing = latest?.ring.configuration === status.configuration && status.partitions_moving === 0;
   const ring = isSameRing ? latest.ring : await api.get("console/api/ring");
   // A refused request is not repeated, because each would count as an error and appear in ACL LOG.
-  const slowlog = latest?.slowlog.status === 403 ? latest.slowlog : await api.read(0, "RF.SLOWLOG").catch((error) => error);
+  const slowlog = latest?.slowlog.status === 403 ? latest.slowlog
+    : await api.read(0, "RF.SLOWLOG", ...(byId("slowlog-order").value === "slowest" ? ["SLOWEST"] : [])).catch((error) => error);
 
   latest = { status, activity, ring, slowlog, time: Date.now() };
   mergeHistory(activity.history);
@@ -86,7 +91,7 @@ function show(state, problem = "") {
   byId("recovery-view").hidden = view !== "recovery";
   byId("views").hidden = state !== "console" || !hasOverview;
   for (const link of byId("views").children) {
-    link.ariaCurrent = link.hash === `#${view}` ? "page" : null;
+    link.ariaCurrent = viewOf(link.hash) === view ? "page" : null;
   }
   for (const id of ["console", "recovery-view"]) {
     byId(id).classList.toggle("stale", problem !== "");
@@ -99,6 +104,19 @@ function show(state, problem = "") {
   }
 }
 
+function showLogin() {
+  byId("login-error").textContent = api.hasCredentials() ? "The user name or the password is wrong." : "";
+  api.clearCredentials();
+  latest = null;
+  hasOverview = true;
+  clearKeys();
+  clearRecovery();
+  byId("timeline").replaceChildren();
+  document.title = "Log in · Ringfort";
+  show("login");
+  byId("login").password.focus();
+}
+
 function showFailure(error) {
   const isDenied = error.message.startsWith("NOPERM");
 
@@ -107,32 +125,30 @@ function showFailure(error) {
     byId("identity").textContent = "Your user may not see the state of the cluster.";
     document.title = "Keys · Ringfort";
     show("console");
-  } else if (error.status === 401 || isDenied) { // The default user may need no password, but lack permission.
-    byId("login-error").textContent = api.hasCredentials() ? "The user name or the password is wrong." : "";
-    api.clearCredentials();
-    latest = null;
-    clearKeys();
-    clearRecovery();
-    byId("timeline").replaceChildren();
-    document.title = "Log in · Ringfort";
-    show("login");
-    byId("login").password.focus();
+  } else if (isDenied) { // The default user may need no password, but lack permission.
+    showLogin();
   } else if (latest === null) {
     show("nothing", error.message);
   } else {
-    document.title = "Disconnected · Ringfort";
+    drawUnknownHealth();
     show("console", `${error.message} These figures are from ${format.time(latest.time)}.`);
   }
 }
 
 // An error in drawing is shown too. It must not end the polling and leave "Healthy" on the screen.
 async function refresh() {
+  const hadCredentials = api.hasCredentials();
+
   try {
     await fetchState();
-    show("console");
-    draw();
+    if (api.hasCredentials() === hadCredentials) { // Otherwise the node has refused them meanwhile.
+      show("console");
+      draw();
+    }
   } catch (error) {
-    showFailure(error);
+    if (error.status !== 401) { // That one has already led to the login form.
+      showFailure(error);
+    }
   }
 }
 
@@ -142,6 +158,9 @@ async function poll() {
     const next = sleep(POLL_MS);
     if (!document.hidden && byId("login").hidden && hasOverview) {
       await refresh();
+    }
+    if (!document.hidden && !byId("data").hidden) {
+      retryKeys();
     }
     await next;
   }
@@ -156,11 +175,15 @@ byId("login").addEventListener("submit", (event) => {
   refresh();
 });
 
-addEventListener("hashchange", () => {
-  if (!byId("views").hidden) {
+addEventListener("unauthorized", showLogin);
+
+addEventListener("hashchange", ({ oldURL }) => {
+  if (!byId("views").hidden || !hasOverview) {
     show("console", byId("problem").textContent);
-    scrollTo(0, 0);
     draw();
+  }
+  if (viewOf(new URL(oldURL).hash) !== chosenView()) {
+    scrollTo(0, 0);
   }
 });
 
@@ -205,5 +228,6 @@ byId("theme").addEventListener("click", ({ target: button }) => {
 
 systemIsDark.addEventListener("change", applyTheme);
 byId("range").addEventListener("change", draw);
+byId("slowlog-order").addEventListener("change", refresh);
 applyTheme();
 poll();

@@ -56,6 +56,15 @@ function drawHealth(status, activity) {
   fill(byId("alerts"), alerts.map(alertItem));
 }
 
+// Replace the verdict, while the node gives none.
+export function drawUnknownHealth() {
+  document.title = "Unknown · Ringfort";
+  byId("health").className = "card unknown";
+  fill(byId("health-title"), [new Text("Unknown")]);
+  byId("health-text").textContent = "The console cannot get the state of the cluster from its node. Another node may still serve.";
+  fill(byId("alerts"), []);
+}
+
 function drawTiles(status, activity) {
   const tile = (tone, title, value, note) =>
     element(`div.card.tile.${tone}`, element("h2", title), element("strong", value), element("small", note));
@@ -212,6 +221,10 @@ function drawNodes(status, activity) {
 
 // ---- Transfers ----
 
+// For each member that receives partitions, how many it will have. A partition that has just arrived is
+// briefly neither incoming nor held, so this is the largest sum that has been seen.
+let totals = new Map();
+
 function remaining(ms) {
   return ms === null || ms === undefined ? "remaining time unknown" : `about ${format.duration(ms)} remaining`;
 }
@@ -225,15 +238,17 @@ function drawTransfers(status, activity) {
   const receiving = status.members.filter((member) => member.partitions_incoming > 0);
   const behind = activity.nodes.filter((node) => node.partitions_behind > 0 && !receiving.some(({ name }) => name === node.name));
   const waits = status.handoff_waits ? `: ${status.handoff_waits}` : "";
+  const copies = receiving.length > 0 ? "" : `${format.plural(status.copies_left, "replica")} to copy · `; // A row has its own total.
   const eta = status.paused ? "paused" : remaining(status.copies_eta_s === null ? null : status.copies_eta_s * 1000) + waits;
   const pause = byId("pause");
 
+  totals = new Map(receiving.map(({ name, partitions: held, partitions_incoming: left }) => [name, Math.max(held + left, totals.get(name) ?? 0)]));
   fill(byId("transfers"), [
-    ...receiving.map(({ name, partitions: held, partitions_incoming: left }) => row(name, "is receiving partitions", left, held + left)),
+    ...receiving.map(({ name, partitions_incoming: left }) => row(name, "is receiving partitions", left, totals.get(name))),
     ...behind.map(({ name, partitions_behind: left, catch_up_eta_ms: ms }) =>
       row(name, `is catching up, ${remaining(ms || null)}`, left, Math.max(left, partitions.get(name) ?? 0))),
   ]);
-  byId("transfers-summary").textContent = isMoving ? `${format.plural(status.copies_left, "replica")} to copy · ${eta}`
+  byId("transfers-summary").textContent = isMoving ? copies + eta
     : status.paused ? "Paused" : behind.length > 0 ? "" : "No partitions are moving";
   pause.hidden = !isMoving && !status.paused;
   pause.value = status.paused ? "resume" : "pause";
@@ -246,10 +261,10 @@ function hotKeyName(key) {
   if (key.key_hex === undefined) {
     return element("span.key.empty", "Hidden by your ACL");
   }
-  const name = format.escapeBinary(format.fromHex(key.key_hex));
+  const name = format.beginning(format.escapeBinary, format.fromHex(key.key_hex), key.key_size);
   const database = element("small", key.db > 0 ? `db ${key.db} ` : "");
   if (2 * key.key_size > key.key_hex.length) {
-    return element("span.key", database, `${name}…`); // The rest of the name is unknown.
+    return element("span.key", database, name); // The rest of the name is unknown.
   }
   const button = element("button.key", database, name || '""');
   Object.assign(button.dataset, { key: name, db: key.db });
@@ -281,7 +296,7 @@ function slowRequestRow([, seconds, us, words, client, details, node, user, db])
   return element("tr",
     element("td", format.time(seconds * 1000)),
     element("td.number", format.latency(us)),
-    element("td.command", db > 0 ? element("small.database", `db ${db}`) : "", element("code", words.map(format.escapeBinary).join(" "))),
+    element("td.command", db > 0 ? element("small.database", `db ${db}`) : "", element("code", words.map(format.escapeText).join(" "))),
     element("td", element("small", waits.join(" · "))),
     element("td", format.escapeBinary(node)),
     element("td.user", format.escapeBinary(user)),

@@ -4,10 +4,10 @@
 import { byId, color, element, fill, legendItem, memberColor } from "./dom.js";
 import * as format from "./format.js";
 
-// The characters of the map in /status.json.
+// The characters of the map in /status.json. No member has one of these colors.
 const STATES = {
   ".": { label: "Healthy", colorName: "good-fill" },
-  ">": { label: "Moving", colorName: "moving" },
+  ">": { label: "Moving", colorName: "text" },
   "-": { label: "Under-replicated", colorName: "warning-fill" },
   "!": { label: "Unavailable", colorName: "bad" },
 };
@@ -58,7 +58,8 @@ export function drawRing(status, ring) {
   const context = canvas.getContext("2d");
   const states = Object.entries(STATES);
   const stateColors = new Map(states.map(([mark, state]) => [mark, color(state.colorName)]));
-  const memberColors = new Map(status.members.map((member, i) => [member.name, color(member.live ? memberColor(i) : "line")]));
+  const members = status.members.map((member, i) => ({ ...member, colorName: member.live ? memberColor(i) : "line" }));
+  const memberColors = new Map(members.map((member) => [member.name, color(member.colorName)]));
   const bands = Math.max(...ring.partitions.map((partition) => partition.replicas.length));
   const width = 0.3 / bands;
 
@@ -73,6 +74,8 @@ export function drawRing(status, ring) {
     describe();
   }
   fill(byId("ring-legend"), states.map(([, state]) => legendItem(state.colorName, state.label)));
+  fill(byId("ring-members"), members.filter((member) => member.weight > 0 || member.partitions > 0)
+    .map((member) => legendItem(member.colorName, member.name)));
 }
 
 byId("ring").addEventListener("pointermove", (event) => shown && describe(partitionAt(event)));

@@ -8,7 +8,6 @@ const TICKS = 4;
 const INDENT_MAX = 16;
 
 const form = byId("trace-form");
-let serial = 0; // Of the latest trace. The response to an earlier one is dropped.
 
 const milliseconds = (ns) => (ns / 1e6).toFixed(3);
 const attribute = (owner, name) => owner?.attributes?.find(({ key }) => key === name)?.value.stringValue;
@@ -67,9 +66,23 @@ function timeline(otlp) {
   ];
 }
 
-// Return the arguments of a command line. Quotes group words, and \xNN is a byte.
+// An argument is a word, which may end with a part in double or single quotes.
+const ARGUMENT = /[ \t]*(?=[^ \t])([^ \t"']*)(?:"((?:\\[^]|[^"\\])*)"|'((?:\\'|\\(?!')|[^'\\])*)')?(?![^ \t])/gy;
+const ESCAPES = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
+
+function unescapeQuoted(text) {
+  return [...text.matchAll(/\\x([0-9a-fA-F]{2})|\\([^])|[^\\]+/gu)]
+    .flatMap(([plain, hex, escaped]) => (hex ? format.fromHex(hex) : format.encode(escaped ? ESCAPES[escaped] ?? escaped : plain)));
+}
+
+// Return the arguments of a command line, with the quoting of redis-cli.
 function argumentsOf(line) {
-  return [...line.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map(([, double, single, word]) => format.unescapeBinary(double ?? single ?? word));
+  const matches = [...line.matchAll(ARGUMENT)];
+
+  if (matches.map(([text]) => text).join("") !== line) {
+    throw new Error("A quote is not closed, or no space follows it.");
+  }
+  return matches.map(([, word, double = "", single = ""]) => [...format.encode(word + single.replaceAll("\\'", "'")), ...unescapeQuoted(double)]);
 }
 
 async function run(line) {
@@ -85,16 +98,20 @@ async function run(line) {
       throw error.status === 0 ? new Error("There was no reply in time. The command may have run.") : error;
     });
   const result = await response.json();
-  const reply = format.escapeBinary(format.bytesOfMember(result, "reply"));
+  const reply = format.escapeText(format.bytesOfMember(result, "reply"));
   return [element("div.sibling", element("small", "Reply"), element("code", reply)), ...timeline(result.trace)];
 }
 
 form.addEventListener("submit", async (event) => {
-  const own = ++serial;
-
   event.preventDefault();
-  const content = await run(form.command.value.trim()).catch((error) => [element("p.error", error.message)]);
-  if (own === serial) {
+  if (form.ariaBusy !== "true") {
+    form.ariaBusy = true;
+    const content = await run(form.command.value.trim()).catch((error) => (error.status === 401 ? [] : [element("p.error", error.message)]));
+    form.ariaBusy = false;
     byId("timeline").replaceChildren(...content);
   }
 });
+
+// The reply can arrive between the clicks of a double-click, or while Enter is held down.
+form.querySelector("button").addEventListener("click", (event) => event.detail > 1 && event.preventDefault());
+form.addEventListener("keydown", (event) => event.key === "Enter" && event.repeat && event.preventDefault());

@@ -1,12 +1,16 @@
 // Shows the type, size and TTL of a key, and one page of its value.
 
-import { readAll } from "./api.js";
+import { read, readAll } from "./api.js";
 import { button, element, failure, placeholder, table, typeBadge } from "./dom.js";
 import * as format from "./format.js";
+import { newSearch, noMatch, patternOf, searchPage, searchPager } from "./search.js";
 
 const PAGE_ELEMENTS = 50;
 const PAGE_BYTES = 16384;
 const CELL_SHOWN = 300;
+const PEEK_BYTES = 65536; // The most that RF.PEEK returns.
+const JSON_BYTES_MAX = 4 * 1024 * 1024;
+const LEAD_BYTES = 3; // A page of a string is read with so many earlier bytes, for a character that begins there.
 
 // A text of RF.PEEK is its bytes, or an array of its beginning and its size.
 const bytesOf = (text) => (Array.isArray(text) ? text[0] : text);
@@ -15,11 +19,11 @@ const exactly = (size) => format.plural(size, "byte");
 
 // Return a text for a row of a table, or at its full length for a row that has been expanded.
 function textOf(text, isExpanded) {
-  const shown = isExpanded ? bytesOf(text) : bytesOf(text).slice(0, CELL_SHOWN);
+  const shown = bytesOf(text).slice(0, isExpanded ? PEEK_BYTES : CELL_SHOWN);
   const isCut = shown.length < sizeOf(text);
-  const content = format.escapeText(shown);
+  const content = format.beginning(format.escapeText, shown, sizeOf(text));
 
-  return [element("code", (isExpanded ? format.indentJson(content) ?? content : content.replace(/\r?\n/g, "↵")) + (isCut ? "…" : "")),
+  return [element("code", isExpanded ? format.indentJson(shown) ?? content : content.replace(/\r?\n/g, "↵")),
           isCut && isExpanded ? element("small", `The first ${format.integer(shown.length)} of ${exactly(sizeOf(text))}`) : ""];
 }
 
@@ -37,11 +41,13 @@ function fieldsCell(texts, isExpanded) {
 const numberCell = (text) => element("td.number.muted", text);
 const sizeCell = (text) => numberCell(format.bytes(sizeOf(text)));
 
-// For each type: what its length counts, its columns, and the cells of an element.
+// For each type: what its length counts, its columns, and the cells of an element. A type that can
+// be searched has the command for that, and the number of texts that it returns for each element.
 const TYPES = {
   string: { unit: "byte" },
   hash: {
     unit: "field",
+    scan: ["HSCAN", 2],
     isUnordered: true,
     headings: [["th", "Field"], ["th", "Value"], ["th.number", "TTL"], ["th.number", "Size"]],
     cells: ([field, value, ttl], rank, isExpanded) =>
@@ -54,12 +60,14 @@ const TYPES = {
   },
   set: {
     unit: "member",
+    scan: ["SSCAN", 1],
     isUnordered: true,
     headings: [["th", "Member"], ["th.number", "Size"]],
     cells: ([member], rank, isExpanded) => [textCell(member, isExpanded), sizeCell(member)],
   },
   zset: {
     unit: "member",
+    scan: ["ZSCAN", 2],
     headings: [["th.number", "Rank"], ["th", "Member"], ["th.number", "Score"]],
     cells: ([member, score], rank, isExpanded) =>
       [numberCell(format.integer(rank)), textCell(member, isExpanded), element("td.number", format.decode(score))],
@@ -107,13 +115,58 @@ function elementTable(key, items, first, length) {
   return element("div.scroll", table("table.rows", headings, ranked.map(({ item, rank }) => elementRow(key, item, rank))));
 }
 
+function searchForm(key, pattern, go) {
+  const { unit, scan: [command, width] } = TYPES[key.type];
+  const input = Object.assign(element("input.pattern"), { type: "search", value: pattern, ariaLabel: `Find a ${unit}`, spellcheck: false,
+                                                          placeholder: `Find a ${unit} by name or pattern` });
+  const form = element("form.find", input, element("button.find", "Find"));
+
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    const search = input.value === "" ? undefined : newSearch(key.db, [command, key.name], ["MATCH", patternOf(input.value)], width);
+    go({ first: 0, pattern: input.value, search });
+  });
+  return form;
+}
+
+// A match has neither a rank nor a TTL, which a null shows as unknown.
+async function matchesView(key, page, go, isCurrent) {
+  const { unit, headings } = TYPES[key.type];
+  const rows = (await searchPage(page.search, page.first, isCurrent)).map((match) => elementRow(key, [...match, null], null));
+
+  return [
+    rows.length > 0 ? element("div.scroll", table("table.rows", headings, rows))
+      : page.search.isDone ? noMatch(unit) : placeholder("No match yet", `The search has paused, because it reads every ${unit}.`),
+    element("footer.pager", ...searchPager(page.search, page.first, unit, "paused", (first) => go({ ...page, first }))),
+  ];
+}
+
 // ---- Strings ----
 
-// Return the bytes as JSON, text or hexadecimal, and the buttons that change between these forms.
-function stringView(key, bytes, first) {
-  const text = format.escapeText(bytes);
-  const json = format.indentJson(text);
-  const forms = { ...(json === null ? {} : { JSON: json }), Text: text, Hex: format.hexDump(bytes, first) };
+// Return the whole of a string as JSON with indentation, or null. `start` is its first page.
+async function jsonOf(key, start, length) {
+  if (length > JSON_BYTES_MAX || !/^\s*[[{]/.test(format.decode(start))) {
+    return null;
+  }
+  const whole = new Uint8Array(length);
+  whole.set(start);
+  for (let at = start.length; at < length; at += PEEK_BYTES) {
+    const reply = await read(key.db, ...peek(key, at, PEEK_BYTES));
+    if (reply?.[0] !== length) { // The value has changed.
+      return null;
+    }
+    whole.set(reply[1][0][0], at);
+  }
+  return format.indentJson(whole);
+}
+
+// Return a page as text or hexadecimal, or the whole value as JSON, and the buttons that change between these
+// forms. `bytes` begins `lead` bytes before the page. A character belongs to the page in which it ends.
+function stringView(key, bytes, lead, first, length) {
+  const isLast = first - lead + bytes.length >= length;
+  const characters = (isLast ? bytes : format.wholeCharacters(bytes)).slice(format.wholeCharacters(bytes.slice(0, lead)).length);
+  const text = format.escapeText(characters);
+  const forms = { ...(key.json ? { JSON: key.json } : {}), Text: text, Hex: format.hexDump(bytes.slice(lead), first) };
   const isBinary = text.length > 1.2 * bytes.length; // Many bytes have become \xNN.
   const [content, choices] = [element("pre"), element("div.segments")];
   const choose = (name) => {
@@ -123,7 +176,7 @@ function stringView(key, bytes, first) {
   };
 
   choices.append(...Object.keys(forms).map((name) => button("button", name, () => choose(key.form = name))));
-  choose(key.form in forms ? key.form : isBinary ? "Hex" : Object.keys(forms)[0]);
+  choose(key.form in forms ? key.form : isBinary && !key.json ? "Hex" : Object.keys(forms)[0]);
   return [content, choices];
 }
 
@@ -132,7 +185,7 @@ function stringView(key, bytes, first) {
 function pager(key, first, length, go) {
   const size = pageSize(key);
   const pages = Math.ceil(length / size);
-  const page = Object.assign(element("input"), { type: "number", min: 1, max: pages, value: first / size + 1, required: true, ariaLabel: "Page" });
+  const page = Object.assign(element("input.page"), { type: "number", min: 1, max: pages, value: first / size + 1, required: true, ariaLabel: "Page" });
   const jump = element("form", page, element("span.muted", `of ${format.integer(pages)}`));
 
   jump.addEventListener("submit", (event) => {
@@ -160,26 +213,41 @@ function facts(key, length, size, ttl) {
     fact("TTL", format.ttl(known(ttl)), ttl >= 0 && ttl < 1e14 ? `until ${format.time(Date.now() + ttl)}` : ""));
 }
 
-// Return the elements that show the page of `key` from `first` on. `key` has a database and a name.
-// `go` is called with the `first` of another page.
-export async function valuePage(key, first, go) {
+// Return the elements that show a page of `key`, which has a database and a name. `page` has the position
+// of its `first` element, and may have a `search` with its `pattern`. `go` is called with another page.
+export async function valuePage(key, page, go, isCurrent) {
   const [type, size, ttl] = await readAll(key.db, [["TYPE", key.name], ["MEMORY", "USAGE", key.name], ["PTTL", key.name]]);
 
   if (type instanceof Error) {
     throw type;
   }
   key.type = format.decode(type);
-  const [reply] = key.type in TYPES ? await readAll(key.db, [peek(key, first, pageSize(key))]) : [null];
+  const search = TYPES[key.type]?.scan && page.search;
+  const first = search ? 0 : page.first;
+  const lead = key.type === "string" ? Math.min(first, LEAD_BYTES) : 0;
+  const [reply] = key.type in TYPES ? await readAll(key.db, [peek(key, first - lead, pageSize(key) + lead)]) : [null];
   if (reply === null) {
     return [placeholder("The key does not exist", `Database ${key.db} has no key of this name.`)];
+  }
+  if (reply.isTemporary) {
+    throw reply;
   }
   if (reply instanceof Error) {
     return [facts(key, undefined, size, ttl), failure(reply)];
   }
   const [length, items] = reply;
   if (first > 0 && first >= length) { // The value has shrunk.
-    return valuePage(key, Math.max(0, Math.ceil(length / pageSize(key)) - 1) * pageSize(key), go);
+    return valuePage(key, { first: Math.max(0, Math.ceil(length / pageSize(key)) - 1) * pageSize(key) }, go, isCurrent);
   }
-  const [content, choices = ""] = key.type === "string" ? stringView(key, items[0]?.[0] ?? [], first) : [elementTable(key, items, first, length)];
-  return [facts(key, length, size, ttl), element("div.heading", element("h3", "Value"), choices), content, pager(key, first, length, go)];
+  const head = (control) => [facts(key, length, size, ttl), element("div.heading", element("h3", "Value"), control)];
+  const pages = pager(key, first, length, (other) => go({ first: other }));
+  if (key.type === "string") {
+    const bytes = items[0]?.[0] ?? [];
+    key.json = first === 0 ? await jsonOf(key, bytes, length) : key.json;
+    const [content, choices] = stringView(key, bytes, lead, first, length);
+    return [...head(choices), content, pages];
+  }
+  const isSearchable = search || (TYPES[key.type].scan && length > PAGE_ELEMENTS);
+  return [...head(isSearchable ? searchForm(key, page.pattern ?? "", go) : ""),
+          ...(search ? await matchesView(key, page, go, isCurrent).catch((error) => [failure(error)]) : [elementTable(key, items, first, length), pages])];
 }
