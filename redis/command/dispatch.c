@@ -229,9 +229,27 @@ static bool check_feature_level(struct invocation *in)
     return true;
 }
 
+/* A command on data lists and copies its arguments in one step. The limit leaves room for an MSET
+ * of txn-max-keys, and an import may repeat whatever its source has accepted. */
+static bool check_arguments_count(struct invocation *in)
+{
+    enum { PAIRS_MIN = 1000000, OTHERS_MAX = 1000 };
+    uint64_t limit =
+        2ULL * MAX(in->clients->options->txn_keys_max, (uint32_t)PAIRS_MIN) + OTHERS_MAX;
+
+    if (in->argc > limit && command_accesses_data(in->command) && !in->session->mode.bulk_load) {
+        reply_error_printf(&in->reply,
+                           "ERR a command can have at most %llu arguments; split it, or raise "
+                           "txn-max-keys",
+                           (unsigned long long)limit);
+        return false;
+    }
+    return true;
+}
+
 static bool check_command(struct invocation *in)
 {
-    return look_up(in) && check_session(in) && check_node(in) &&
+    return look_up(in) && check_arguments_count(in) && check_session(in) && check_node(in) &&
            (in->command->feature_level == 0 || check_feature_level(in));
 }
 

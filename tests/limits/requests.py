@@ -9,6 +9,7 @@ KEYS_MAX = 1_000_000  # txn-max-keys
 KEY_BYTES = 60_000
 REQUEST_BYTES = 120 << 20  # Just below max-request-bytes.
 VALUE_BYTES = 64 << 20  # max-value-bytes
+DATA_WORDS_MAX = 2_000_000  # Just below what a command on data may have.
 WORDS_MAX = 8_000_000  # Just below what the parser takes with a memory-bytes of 1gb.
 CHANNEL = "0"  # The first word of every list, so the campaign's subscribers listen here.
 
@@ -18,6 +19,7 @@ TEXT_TYPES = (b"key", b"string", b"pattern")
 LISTS = {
     "fitting": (200_000, 1),  # So many keys can be written with a memory-bytes of 1gb.
     "many": (KEYS_MAX, 1),
+    "allowed": (DATA_WORDS_MAX, 1),
     "most": (WORDS_MAX, 1),
     "wide": (KEYS_MAX, 100),
     "long": (REQUEST_BYTES // KEY_BYTES, KEY_BYTES),

@@ -277,6 +277,22 @@ static void send_numbers(struct fake *fake, uint64_t client, const char *name, u
     buf_release(&request);
 }
 
+TEST(a_command_has_at_most_two_million_arguments)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->options.txn_keys_max = 1000;
+    send_numbers(fake, 1, "EXISTS", 2001000, 2000);
+    expect_error(fake_read(fake, 1), "at most 2001000 arguments");
+    send_numbers(fake, 1, "EXISTS", 2000999, 2000000);
+    (void)run_steps(fake);
+    const char *reply = fake_read(fake, 1);
+    expect_error(reply, "txn-max-keys");
+    ck_assert_ptr_null(strstr(reply, "arguments"));
+    fake_free(fake);
+}
+END_TEST
+
 TEST(too_many_keys_are_refused_before_all_are_read)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -671,7 +687,8 @@ END_TEST
 
 UNIT_MAIN(a_command_whose_parts_all_complete_in_one_step_yields,
           a_read_of_many_members_in_a_quorum_database_runs_in_slices,
-          many_subscriptions_are_changed_in_slices, too_many_keys_are_refused_before_all_are_read,
+          many_subscriptions_are_changed_in_slices, a_command_has_at_most_two_million_arguments,
+          too_many_keys_are_refused_before_all_are_read,
           keys_that_exceed_the_budget_are_refused_before_they_are_copied,
           a_long_list_of_keys_is_read_in_slices, exec_checks_its_queue_in_slices,
           exec_checks_its_queue_again_if_the_user_changes_between_slices,
