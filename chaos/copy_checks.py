@@ -358,7 +358,6 @@ class CopyAudit:
         increments = [
             when for when, is_true in copies.summaries().items() if is_true and os.path.exists(copies.export_of(when))
         ]
-        increments = sorted(set(increments) - copies.read_unevenly())
         for when in self.random.sample(increments, min(len(increments), 1)):
             redis, port = start_redis(copies.directory, "--dbfilename", os.path.basename(copies.export_of(when)))
             try:
