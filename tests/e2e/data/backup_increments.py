@@ -236,7 +236,8 @@ def a_periodic_backup_outlives_a_failure_and_deletes_old_chains(cluster, directo
         return snapshots(cluster, directory)
 
     write(cluster, (0, "FLUSHALL"), (0, "SET", "all", noise(0, 10000)))
-    process = spawn(tool(cluster, "backup", "--every", "100ms", "--retain", "300ms", directory), log)
+    command = tool(cluster, "backup", "--every", "100ms", "--retain", "300ms", directory)
+    process = spawn(command, log, env=os.environ | {"RINGFORT_RETRY_S": "3"})
     try:
         wait_until(lambda: "is complete" in read_text(log), lambda: read_text(log))
         first = re.search(r"as of (\S+)", read_text(log))[1]
