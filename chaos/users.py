@@ -75,6 +75,17 @@ def split_address(text):
     return host.strip("[]"), int(port)
 
 
+def inodes_of(shell, pid):
+    """Return the inodes of the sockets of a process."""
+    _, files = shell.attempt(f"ls -ln /proc/{pid}/fd")  # The process chooses these names.
+    return set(re.findall(r"^[^/\n]* -> socket:\[(\d+)\]$", files, re.MULTILINE))
+
+
+def socket_table(shell, pid):
+    """Return the TCP sockets in the network namespace of a process."""
+    return list(parse_sockets(shell.attempt(f"cat /proc/{pid}/net/tcp /proc/{pid}/net/tcp6")[1]))
+
+
 class UsersNode(ChaosNode):
     """One node of an existing cluster. With `prefix`, the words that reach its host, the node itself tells its pid."""
 
@@ -144,27 +155,18 @@ class UsersNode(ChaosNode):
             "user; list the pids in the order of --nodes"
         )
 
-    def inodes(self, pid):
-        """Return the inodes of the sockets of a process."""
-        _, files = self.shell.attempt(f"ls -ln /proc/{pid}/fd")  # The process chooses these names.
-        return set(re.findall(r"^[^/\n]* -> socket:\[(\d+)\]$", files, re.MULTILINE))
-
-    def socket_table(self, pid):
-        """Return the TCP sockets in the network namespace of a process."""
-        return list(parse_sockets(self.shell.attempt(f"cat /proc/{pid}/net/tcp /proc/{pid}/net/tcp6")[1]))
-
     def sockets(self):
         """Return the TCP sockets of the process."""
-        inodes = self.inodes(self.pid)
-        return [one for one in self.socket_table(self.pid) if one.inode in inodes]
+        inodes = inodes_of(self.shell, self.pid)
+        return [one for one in socket_table(self.shell, self.pid) if one.inode in inodes]
 
     def is_listener(self, pid):
         """Return whether a process alone listens at the address in --nodes. No word of the node has a part in this.
 
         If no listener has the very address, as behind NAT, all listeners on the port count."""
-        listeners = [one for one in self.socket_table("self") if one.is_listening and one.port == self.port]
+        listeners = [one for one in socket_table(self.shell, "self") if one.is_listening and one.port == self.port]
         listeners = [one for one in listeners if one.address == self.reached] or listeners
-        return bool(listeners) and {one.inode for one in listeners} <= self.inodes(pid)
+        return bool(listeners) and {one.inode for one in listeners} <= inodes_of(self.shell, pid)
 
     def find_restart(self):
         try:
