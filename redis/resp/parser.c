@@ -251,6 +251,7 @@ static enum resp_result parse_count(struct resp_parser *parser, const struct res
     }
     parser->at = line.size + 2;
     parser->args_left = MAX(count, (int64_t)0);
+    parser->args_count = 0; /* A skipped request has left its own. */
     return RESP_REQUEST;
 }
 

@@ -345,7 +345,33 @@ TEST(a_long_request_that_is_repeated_has_the_same_arguments)
 }
 END_TEST
 
-UNIT_MAIN(a_long_request_that_is_repeated_has_the_same_arguments,
+TEST(a_request_after_a_skipped_one_has_only_its_own_arguments)
+{
+    const struct bytes refused = BYTES_LITERAL("*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n");
+    const struct bytes next = BYTES_LITERAL("*1\r\n$4\r\nPING\r\n");
+    struct resp_parser parser;
+    struct resp_args args = {0};
+    struct arena arena;
+    size_t used = 0;
+
+    arena_init(&arena, 256);
+    resp_parser_init(&parser);
+    ck_assert_int_eq(resp_parse(&parser, &LIMITS, (struct bytes){refused.data, refused.size - 1},
+                                &arena, &args, &used),
+                     RESP_MORE);
+    ck_assert_int_eq(resp_skip(&parser, &LIMITS, refused, &args, &used), RESP_REQUEST);
+    ck_assert_int_eq(resp_parse(&parser, &LIMITS, (struct bytes){next.data, next.size - 1}, &arena,
+                                &args, &used),
+                     RESP_MORE);
+    ck_assert_int_eq(resp_parse(&parser, &LIMITS, next, &arena, &args, &used), RESP_REQUEST);
+    ck_assert_uint_eq(args.count, 1);
+    mem_free(args.items);
+    arena_release(&arena);
+}
+END_TEST
+
+UNIT_MAIN(a_request_after_a_skipped_one_has_only_its_own_arguments,
+          a_long_request_that_is_repeated_has_the_same_arguments,
           the_result_is_the_same_for_every_split, the_result_is_the_same_byte_by_byte,
           random_input_parses_the_same_for_random_splits, an_inline_request_is_limited_to_64_kb,
           a_length_line_is_limited_to_64_kb, argument_limits_are_lower_before_auth,
