@@ -22,6 +22,7 @@
 #include "base/hash.h"
 #include "node/peer/wire.h"
 #include "quorum/record/timestamp.h"
+#include "ring/membership/feature_level.h"
 #include "ring/slot.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"
@@ -222,6 +223,7 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
         .advertise = (struct bytes[ADDRESSES_COUNT]){{0}},
         .advertise_count = ADDRESSES_COUNT,
         .shards = 1,
+        .feature_level = feature_level_supported(),
         .phase = PHASE_STORED,
         .value_max = options_of()->max_value_bytes,
         .transactional = options_transactional_databases(options_of()),
@@ -242,7 +244,8 @@ static void put_form(struct buf *out, const struct scene *scene)
                                               .bootstrap_hash = {scene->bootstrap_hash, ID_SIZE},
                                               .members = members,
                                               .members_count = ARRAY_COUNT(members),
-                                              .token_key = {TOKEN_KEY, ID_SIZE}};
+                                              .token_key = {TOKEN_KEY, ID_SIZE},
+                                              .feature_level = feature_level_supported()};
 
     wire_put_control(out, &(struct control){.type = WIRE_BOOTSTRAP, .bootstrap = cluster}, 0);
 }
