@@ -223,6 +223,7 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
         .advertise = (struct bytes[ADDRESSES_COUNT]){{0}},
         .advertise_count = ADDRESSES_COUNT,
         .shards = 1,
+        .run_id = 1,
         .feature_level = feature_level_supported(),
         .phase = PHASE_STORED,
         .value_max = options_of()->max_value_bytes,
