@@ -93,6 +93,7 @@ static const struct options *options_of(void)
         fuzz_node_options(&options);
         ASSERT(options_set(&options, "node-name", "n2", &words) == OK);
         ASSERT(options_set(&options, "initial-members", "n1@h:1,n2@h:2", &words) == OK);
+        ASSERT(options_set(&options, "founding-wait-ms", "0", &words) == OK);
         ASSERT(options.partitions == PARTITIONS);
         buf_release(&words);
         made = true;
