@@ -488,9 +488,15 @@ void call_finish(struct call *call)
         admission_on_done(&call->ticket, call_reply_size(call));
     }
     maxmemory_on_finish(call);
-    if (call->failed && !call->needs_client &&
-        strcmp(call->clients->errors.last, ERROR_CLIENT_LEFT) == 0) {
+    bool is_cut_off = call->failed && strcmp(call->clients->errors.last, ERROR_CLIENT_LEFT) == 0;
+    if (is_cut_off && !call->needs_client) {
         calls_count_cut_off(call->clients, call->command);
+    } else if (is_cut_off && session != NULL &&
+               (call->reply_buf == &call->reply || output_has_buffer(session, call->reply_buf))) {
+        /* As in Redis, a blocking pop whose client has left ends with the connection. A worker that
+         * is shutting down would take an error for a failure. */
+        call->reply_buf->size = MIN(call->reply_buf->size, call->reply_start);
+        session->closing = true;
     }
     if (call->command != NULL) {
         call->clients->hooks.on_done(call);

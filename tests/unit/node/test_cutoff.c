@@ -545,7 +545,8 @@ TEST(a_blocking_pop_takes_nothing_once_its_client_has_left)
         connect_to(world, host);
         hang_up(world, 0);
         send_command(world, "BLPOP k 0");
-        expect_cut_off(world);
+        run_ms(world, 5000);
+        ck_assert(resp_client_next(&world->replies, &world->arena, &(struct resp_value){0}) != OK);
 
         connect_to(world, host);
         for (unsigned i = 0; i < NODES_COUNT; i++) {
