@@ -232,6 +232,7 @@ endforeach()
 # The scale and soak tests run only on request, but their checkers are tested here.
 python_test(scale_outages tests/scale/outages_test.py)
 python_test(soak_clients tests/soak/clients_test.py)
+python_test(soak_growth tests/soak/growth_test.py)
 
 # `./dev test NAME` builds the targets that the test's command and its REQUIRED_FILES name.
 python_test(select_tests tools/select_tests_test.py ${CMAKE_BINARY_DIR})

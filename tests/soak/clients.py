@@ -62,7 +62,7 @@ class Client(threading.Thread):
             except OSError as error:
                 reply, cause = error, "connection"
             # Excuse: In the soak test, a node may fail its own clients from its stop or its first start until it
-            # serves. A client notices that its idle connection was closed only with its next request.
+            # serves, and while it leaves. A client notices that its idle connection was closed only with its next request.
             was_closed = cause == "connection" and self.connected_s[database] < self.node.stopped_s
             check(
                 sent_s < self.node.serving_s or was_closed,

@@ -21,6 +21,7 @@ METRICS = {
 # Title, axis, field of a node's sample, and unit.
 NODE_PANELS = [
     ("Resident memory", Axis("MB"), "resident", MB),
+    ("Open files, without live data files", Axis("Descriptors"), "files", 1),
     ("Disk use", Axis("GB"), "disk", GB),
     ("Compaction debt", Axis("GB"), "debt", GB),
     ("Reads from the disk", Axis("MB per second"), "read", MB),
@@ -80,7 +81,9 @@ class Monitor(threading.Thread):
             then, before = self.totals.get(node.pid, (now - self.period_s, dict.fromkeys(RATES, 0)))
             self.totals[node.pid] = now, usage
             sample = {
+                "pid": node.pid,
                 "resident": usage["resident"],
+                "files": usage["files"],
                 **{name: (usage[name] - before[name]) / (now - then) for name in RATES},
             }
             metrics = node.metrics()

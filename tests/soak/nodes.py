@@ -39,19 +39,29 @@ def numbers_in(path):
     return {name: int(number) for name, number in re.findall(r"^(\w+):\s+(\d+)", read_text(path), re.MULTILINE)}
 
 
+def open_files(pid):
+    """Count the descriptors of a process, without those of its live data files, whose number follows the data."""
+    count = 0
+    for descriptor in os.listdir(f"/proc/{pid}/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            count += not os.readlink(f"/proc/{pid}/fd/{descriptor}").endswith((".sst", ".blob"))
+    return count
+
+
 class LimitedNode(DemoNode):
     """A node in its own cgroup, or with the option memory-bytes if there can be no cgroup."""
 
     def __init__(self, cluster, number, verb):
         super().__init__(cluster, number)
         os.makedirs(self.directory)
+        self.store = os.path.join(self.directory, "data")  # The log is beside it, and outlasts a rebuild.
         self.http_port = self.port + 2000
         # The monotonic times at which the test last began to stop the node, and at which it then saw it serve.
         self.stopped_s, self.serving_s = -math.inf, math.inf
         self.cgroup = make_cgroup(f"ringfort-soak-{os.getpid()}-{self.name}", cluster.memory_bytes)
         options = {
             "node-name": self.name,
-            "data-dir": self.directory,
+            "data-dir": self.store,
             "client-listen": f"127.0.0.1:{self.port}",
             "peer-listen": f"127.0.0.1:{self.peer_port}",
             "http-listen": f"127.0.0.1:{self.http_port}",
@@ -83,10 +93,17 @@ class LimitedNode(DemoNode):
         return {
             "resident": 1024 * memory["VmRSS"],
             "resident_peak": 1024 * memory["VmHWM"],
+            "files": open_files(self.pid),
             "cpu_s": cpu_seconds([self.pid]),
             "read": io["read_bytes"],
             "written": io["write_bytes"],
         }
+
+    def figures(self):
+        """Return the whole numbers of INFO by name."""
+        with self.connect(60) as connection:
+            text = connection.call("INFO", "ringfort", "repair").decode()
+        return {name: int(number) for name, number in re.findall(r"^(\w+):(\d+)\r?$", text, re.MULTILINE)}
 
     def metrics(self):
         """Return the metrics by name, including their labels. Raise OSError if the node does not answer."""

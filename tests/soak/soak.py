@@ -1,12 +1,14 @@
-"""Fills three nodes with more data than memory, runs clients through restarts and a join, and checks every key.
+"""Fills three nodes with more data than memory, runs clients through restarts and moves, and checks every key.
 
 1. `ringfort import` loads the keys. One in twenty has a TTL that ends during the run.
 2. Clients send reads, writes, deletes, writes with a TTL and queue operations at a fixed rate, and check each reply.
-3. Meanwhile n1 restarts, n2 is killed and restarts, n3 is killed and stays down for a while, and n4 joins.
+3. Meanwhile n1 restarts, n2 is killed and restarts, and n3 is killed and stays down for a while. Then n4 joins,
+   n2 loses its directory and is rebuilt, and n3 leaves.
 4. An export is compared with the expected value of every key. DBSIZE must be exact, and the replicas identical.
 
-The run fails if a reply or a key is wrong, a request fails at a node that is not restarting, a node exits, or the
-resident size of a node exceeds --memory. Each node runs in a cgroup with that limit if the test may create one, so
+The run fails if a reply or a key is wrong, a request fails at a node that is not restarting or leaving, a node exits,
+or the resident size of a node exceeds --memory. It also fails if the memory or the open files of a process that has run
+for twenty minutes keep growing. Each node runs in a cgroup with the limit of --memory if the test may create one, so
 that the page cache is limited too. The nodes' data is below $TMPDIR, and needs about six times --size.
 """
 
@@ -20,12 +22,14 @@ import tempfile
 import time
 
 from chaos.support.checks import check, check_equal, shown
+from chaos.support.node import remove_data
 from chaos.support.processes import END_WITH_PARENT, stop
 from chaos.support.resp import fields, served
 from chaos.support.waiting import wait_until
 from tests.e2e.cluster.topology import status
 from tests.soak.clients import SESSION_MS, SESSIONS_DATABASE, Client
 from tests.soak.dataset import DELETED, Dataset
+from tests.soak.growth import growing
 from tests.soak.monitor import GB, MB, Monitor, plot
 from tests.soak.nodes import LimitedCluster
 from tests.support import rdb_strings
@@ -34,8 +38,10 @@ from tests.support.cases import main
 CLIENTS = 32
 SAMPLES = 270  # During the load, but at most one per second.
 DISK_FACTOR = 6  # Four nodes, the file that is imported or exported, and room for compaction.
-SETTLE_S = 1800  # The deadline for the end of a catch-up, a join or the expiry.
-STEADY = "steady"
+SETTLE_S = 1800  # The deadline for the end of a catch-up, a move or the expiry.
+POLL_S = 0.5  # The metrics and the status are too expensive to poll often.
+AFTER_IMPORT = 0.04  # The part of the load whose latency counts as that after the import, at least.
+AFTER, STEADY = "after import", "steady"
 
 
 def quantity(units):
@@ -97,6 +103,7 @@ class Soak:
         self.monitor = Monitor(cluster.nodes, max(1, self.load_s / SAMPLES))
         self.file = os.path.join(cluster.root, "data.rdb")
         self.clients = []
+        self.load_began_s, self.load_samples = None, []
         self.figures = {}
 
     def check_health(self):
@@ -112,18 +119,21 @@ class Soak:
         wait_until(lambda: self.check_health() or condition(), what, seconds)
         return time.monotonic() - began
 
-    def subcommand(self, name):
-        """Run `ringfort import` or `ringfort export` on the file. Return the keys per second."""
-        began = time.monotonic()
+    def members(self):
+        """Return the nodes that have not left."""
+        return [node for node in self.cluster if node.should_run]
+
+    def subcommand(self, name, argument):
+        """Run a subcommand of `ringfort` through n1. Return its seconds."""
         with subprocess.Popen(
-            [*END_WITH_PARENT, self.cluster.binary, name, "-p", str(self.cluster[0].port), self.file]
+            [*END_WITH_PARENT, self.cluster.binary, name, "-p", str(self.cluster[0].port), argument]
         ) as process:
             try:
-                self.wait(lambda: process.poll() is not None, f"the {name} ends", float("inf"))
+                seconds = self.wait(lambda: process.poll() is not None, f"the {name} ends", float("inf"))
             finally:
                 process.kill()
         check_equal(process.returncode, 0, f"exit status of the {name}")
-        return self.given.keys / (time.monotonic() - began)
+        return seconds
 
     def fill(self):
         print(f"Writing {self.given.keys:,} keys with values of {self.dataset.value_size} bytes to a file.", flush=True)
@@ -131,7 +141,8 @@ class Soak:
         self.monitor.began = time.monotonic()
         self.monitor.start()
         self.monitor.begin("import")
-        self.figures["import_keys_per_s"] = self.subcommand("import")
+        seconds = self.subcommand("import", self.file)
+        self.figures["import"] = {"seconds": seconds, "keys_per_s": self.given.keys / seconds}
         os.unlink(self.file)
 
     def restart(self, node, is_killed, down_s=0):
@@ -149,16 +160,27 @@ class Soak:
         ready_s = self.wait(node.is_serving, f"{node.name} serves")
         node.note_serving()
         figures = {"ready_s": ready_s, "read_until_ready_mb": node.usage()["read"] / MB}
-        # The backlog never reaches zero under load, because writes are in flight.
-        figures["caught_up_s"] = ready_s + self.wait(
-            lambda: self.backlog() < self.given.rate, f"{node.name} catches up"
-        )
+        figures["caught_up_s"] = ready_s + self.catch_up()
         self.figures[self.monitor.phase] = figures
+
+    def catch_up(self):
+        """Wait until no replica is behind. Return the seconds waited."""
+
+        def has_caught_up():
+            time.sleep(POLL_S)
+            # The backlog never reaches zero under load, because writes are in flight.
+            return self.backlog() < self.given.rate
+
+        return self.wait(has_caught_up, "all replicas have caught up")
+
+    def after_import(self):
+        self.figures["import"]["caught_up_after_s"] = self.catch_up()
+        self.wait_for(self.load_began_s + AFTER_IMPORT * self.load_s)
 
     def backlog(self):
         """Return the most writes that any node knows another replica to lack."""
         try:
-            return max(node.metrics()['ringfort_repair_backlog_writes{replica="peers"}'] for node in self.cluster)
+            return max(node.metrics()['ringfort_repair_backlog_writes{replica="peers"}'] for node in self.members())
         except (OSError, KeyError):
             return float("inf")
 
@@ -169,7 +191,7 @@ class Soak:
         node.note_serving()
 
         def has_joined():
-            time.sleep(self.monitor.period_s / 10)  # The status is too expensive to poll often.
+            time.sleep(POLL_S)
             state = status(self.cluster[0])
             if state is None or not any(
                 member["name"] == node.name and member["partitions"] > 0 for member in state["members"]
@@ -188,23 +210,51 @@ class Soak:
             "eta_at_half_s": eta,
         }
 
+    def rebuild(self, node):
+        self.monitor.note_peak(node)
+        node.note_stop()
+        node.kill()
+        remove_data(node.store)
+        node.start()
+        seconds = self.wait(node.is_serving, f"{node.name} serves")
+        node.note_serving()
+
+        def is_rebuilt():
+            time.sleep(POLL_S)
+            figures = node.figures()
+            return figures["sync_keys"] > 0 and figures["vnodes_syncing_data_loss"] == 0
+
+        seconds += self.wait(is_rebuilt, f"{node.name} is rebuilt", SETTLE_S + self.given.keys / 1000)
+        self.figures[self.monitor.phase] = {"seconds": seconds}
+
+    def leave(self, node):
+        self.monitor.note_peak(node)
+        node.note_stop()
+        node.should_run = False
+        self.figures[self.monitor.phase] = {"seconds": self.subcommand("leave", node.name)}
+        node.wait_end()
+
     def wait_for(self, at_s):
         self.wait(lambda: self.monitor.now() >= at_s, "the next step is due", float("inf"))
 
     def run_load(self):
         given, nodes, began = self.given, self.cluster.nodes, self.monitor.now()
+        self.load_began_s = began
         steps = [
+            (0, AFTER, self.after_import),
             (0.08, "n1 restarts", lambda: self.restart(nodes[0], is_killed=False)),
             (0.15, "n2 is killed", lambda: self.restart(nodes[1], is_killed=True)),
             (0.22, "n3 is down", lambda: self.restart(nodes[2], is_killed=True, down_s=0.12 * self.load_s)),
-            (0.45, "n4 joins", self.join),
+            (0.42, "n4 joins", self.join),
+            (0.56, "n2 is rebuilt", lambda: self.rebuild(nodes[1])),
+            (0.70, "n3 leaves", lambda: self.leave(nodes[2])),
         ]
         self.monitor.phase_ends_s = began + self.load_s
-        self.monitor.begin(STEADY)
         self.clients = [
             Client(number, CLIENTS, given.rate, nodes, self.dataset, self.monitor.latencies, given.seed)
             for number in range(CLIENTS)
         ]
+        self.monitor.begin(AFTER, is_event=False)
         for client in self.clients:
             client.start()
         for fraction, name, step in steps:
@@ -212,8 +262,9 @@ class Soak:
             self.monitor.begin(name)
             step()
             self.wait_for(self.monitor.now() + self.monitor.period_s)  # The next sample still belongs to the step.
-            self.monitor.begin(STEADY, is_event=name == "n4 joins")
+            self.monitor.begin(STEADY, is_event=False)
         self.wait_for(began + self.load_s)
+        self.load_samples = [sample for sample in self.monitor.samples if sample["s"] > began]
         for client in self.clients:
             client.stopping.set()
         self.wait(lambda: not any(client.is_alive() for client in self.clients), "the clients end")
@@ -250,7 +301,7 @@ class Soak:
 
     def check_data(self):
         self.monitor.begin("check")
-        self.figures["export_keys_per_s"] = self.subcommand("export")
+        self.figures["export_keys_per_s"] = self.given.keys / self.subcommand("export", self.file)
         keys_count = self.check_export()
         os.unlink(self.file)
         with self.cluster[0].connect(60) as connection:
@@ -268,14 +319,16 @@ class Soak:
             check_equal(reply["differing"], 0, f"slots that differ between the replicas, as {node.name} sees them")
             return reply["state"].startswith(b"identical")
 
-        self.wait(lambda: all([is_identical(node) for node in self.cluster]), "all replicas are compared")
-        for node in self.cluster:
-            self.monitor.note_peak(node)
-            check(
-                self.monitor.peaks[node.name] <= self.given.memory,
-                f"the resident size of {node.name} reached {self.monitor.peaks[node.name] / MB:.0f} MB",
-            )
+        self.wait(lambda: all([is_identical(node) for node in self.members()]), "all replicas are compared")
         self.figures["keys_checked"] = keys_count
+
+    def check_resources(self):
+        for node in self.members():
+            self.monitor.note_peak(node)
+        for name, peak in self.monitor.peaks.items():
+            check(peak <= self.given.memory, f"the resident size of {name} reached {peak / MB:.0f} MB")
+        self.figures["processes_checked_for_growth"], found = growing(self.load_samples, self.given.memory)
+        check(not found, "; ".join(found))
 
     def report(self):
         """Write the plots, the results and the nodes' logs, and print a summary."""
@@ -322,6 +375,7 @@ def body():
             soak.fill()
             soak.run_load()
             soak.check_data()
+            soak.check_resources()
         finally:
             soak.report()
     print("The soak test passed.")

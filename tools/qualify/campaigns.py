@@ -296,9 +296,9 @@ STEPS = [
     ),
     Step(
         "soak",
-        "300 MB of data with 256 MB of memory, through restarts and a join, on an idle machine",
-        "./dev soak --size 300mb --minutes 4",
-        5,
+        "8 GB and 24 million keys per node with 1 GB of memory, through restarts and moves, on an idle machine",
+        "./dev soak --size 8gb --keys 24m --memory 1gb --rate 1500 --minutes 60",
+        80,
         own_files=("tests/soak/",),
         is_alone=True,
         counts={"keys checked": r"^keys_checked: (\d+)$"},
