@@ -332,6 +332,7 @@ static bool follow(struct import *import, uint64_t database)
     bool is_busy = true;
 
     loader_require_order(import->loader);
+    loader_end_pacing(import->loader);
     import->applier = applier_new(&(struct applier_options){
         &import->source, import->link, import->loader, &import->expiries, database});
     printf("Following %s. Stop with Ctrl-C.\n", import->name);

@@ -17,6 +17,7 @@
 #include "keyspace/scan/dbsize.h"
 #include "keyspace/scan/scan.h"
 #include "keyspace/undo/kept_flushes.h"
+#include "quorum/anti_entropy/backlog.h"
 #include "quorum/anti_entropy/exchange.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
@@ -66,6 +67,7 @@ struct keyspace {
     struct flush_sweep flush_sweep;
     struct eviction eviction;
     struct anti_entropy anti_entropy;
+    struct backlog backlog;
     struct disk_scan disk_scan;
     struct scrub scrub;
     struct actor_gc actor_gc;

@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "cli/bulk/capacity.h"
 #include "cli/bulk/key_sample.h"
+#include "cli/bulk/pace.h"
 #include "client/clock.h"
 #include "client/nodes.h"
 #include "client/retry.h"
@@ -31,6 +32,7 @@ enum {
     BULK_WINDOW_PER_NODE = 1 << 20, /* In bytes. */
     BULK_ATTEMPTS_MAX = 3,          /* Then the keys take ordinary commands. */
     TICK_MS = 50,
+    PACE_TICK_MS = 2,
     PAUSE_MS = 100, /* Before a retry, for each attempt so far. */
     PAUSE_MAX_MS = 1000,
     SILENCE_MS = 20 * 1000,  /* A node replies to a transaction within 15 s by default. */
@@ -64,6 +66,7 @@ struct request {
     struct buf *refused; /* Of loader_try, or the declined entries of a batch. */
     const struct loader_answer *answer; /* Of loader_ask. */
     size_t batch_size; /* Of RF.BULKWRITE, whose batch ends the command; otherwise 0. */
+    uint32_t batch_keys;
     uint32_t commands_count, replies_left, attempts;
     uint64_t failed_ms; /* The monotonic time of the first failure. */
     uint64_t sent_ms;   /* The monotonic time of the last retry. */
@@ -96,6 +99,8 @@ struct loader {
         unsigned node; /* The node of the last batch. */
         struct buf declined;
     } bulk;
+    struct pace pace;
+    struct loader_answer on_backlog;
     redisReply *reply;  /* The result of the current call. */
     unsigned call_node; /* The node that has answered the last call. */
     uint64_t token_prefix[2], tokens_count;
@@ -558,6 +563,9 @@ static void on_reply(struct loader *loader, struct link *link, redisReply *reply
             loader->call_node = link->node;
             reply = NULL;
         }
+        if (!request->only_reads) {
+            pace_on_written(&loader->pace, request->size, request->batch_keys);
+        }
         request_free(loader, request);
     }
     freeReplyObject(reply);
@@ -604,7 +612,7 @@ void loader_require_order(struct loader *loader)
 }
 
 /* Send the requests that are due, wait briefly for the links, and handle their replies. */
-static void step(struct loader *loader)
+static void step_for(struct loader *loader, int timeout_ms)
 {
     struct pollfd polls[LINKS_COUNT];
     uint64_t now_ms = clock_now_ms();
@@ -619,13 +627,80 @@ static void step(struct loader *loader)
     LIST_FOR (item, &loader->open_links) {
         polls[count++] = redis_client_pollfd(CONTAINER_OF(item, struct link, item)->client);
     }
-    if (poll(polls, count, TICK_MS) >= 0) {
+    if (poll(polls, count, timeout_ms) >= 0) {
         count = 0;
         LIST_FOR_SAFE (item, after, &loader->open_links) {
             serve_link(loader, CONTAINER_OF(item, struct link, item), polls[count++].revents != 0);
         }
     }
     (void)loader_tick(loader);
+}
+
+static void step(struct loader *loader)
+{
+    step_for(loader, TICK_MS);
+}
+
+/* ---- The pace ---- */
+
+static void say_pace(void *context, const char *text)
+{
+    loader_warn(context, "%s", text);
+}
+
+static void on_backlog(void *context, struct bytes note, const redisReply *reply)
+{
+    (void)note;
+    pace_on_reply(context, reply, clock_now_ms());
+}
+
+/* The question goes to the node that the operator has selected, unless that one fails. */
+static void ask_for_backlog(struct loader *loader)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("RF.BULKLOAD"), BYTES_LITERAL("BACKLOG")};
+
+    redis_client_encode(&loader->scratch, ARRAY_COUNT(argv), argv);
+    struct request *request = request_new(loader, 0, (struct bytes){0}, 1);
+    request->answer = &loader->on_backlog;
+    request->only_reads = true;
+    dispatch(loader, request);
+}
+
+/* Ask for the backlog if that is due. Return true, after a short wait, if the caller must decide
+ * again. `loader->scratch` must be empty. */
+static bool waits_unless(struct loader *loader, bool is_permitted, uint64_t now_ms)
+{
+    if (!loader->is_stopped && pace_begin_question(&loader->pace, now_ms)) {
+        ask_for_backlog(loader);
+    }
+    if (is_permitted || loader->is_stopped) {
+        return false;
+    }
+    step_for(loader, PACE_TICK_MS);
+    return true;
+}
+
+/* Wait until a write may be sent. If its request exists already, `own_size` is its size. */
+static void keep_pace(struct loader *loader, size_t own_size)
+{
+    for (bool waits = true; waits;) {
+        uint64_t now_ms = clock_now_ms();
+        size_t pending_size = loader->requests_size - own_size;
+        waits = waits_unless(loader, pace_may_write(&loader->pace, pending_size, now_ms), now_ms);
+    }
+}
+
+static void await_replicas(struct loader *loader)
+{
+    for (bool waits = true; waits;) {
+        uint64_t now_ms = clock_now_ms();
+        waits = waits_unless(loader, pace_may_end(&loader->pace, now_ms), now_ms);
+    }
+}
+
+void loader_end_pacing(struct loader *loader)
+{
+    pace_turn_off(&loader->pace);
 }
 
 /* ---- Queued commands ---- */
@@ -670,8 +745,8 @@ bool loader_ask(struct loader *loader, unsigned database, const struct bytes *ar
 bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
                 struct bytes note, struct buf *refused)
 {
+    keep_pace(loader, 0 /* own_size */);
     struct request *request = admit(loader, database, argv, argc, note);
-
     if (request == NULL) {
         return false;
     }
@@ -710,6 +785,7 @@ static void send_bulk(struct loader *loader)
     const struct bytes argv[] = {BYTES_LITERAL("RF.BULKWRITE"), buf_bytes(&loader->bulk.entries)};
     size_t nodes = loader->nodes.count;
 
+    keep_pace(loader, 0 /* own_size */);
     while (!loader->is_stopped && (loader->requests_size >= BULK_WINDOW_PER_NODE * nodes ||
                                    loader->requests_count >= WINDOW_PER_NODE * nodes)) {
         step(loader);
@@ -718,6 +794,7 @@ static void send_bulk(struct loader *loader)
     struct request *request = request_new(loader, 0, (struct bytes){0}, 1);
     request->refused = &loader->bulk.declined;
     request->batch_size = argv[1].size;
+    request->batch_keys = loader->bulk.count;
     request->is_set = true;
     request->node = ++loader->bulk.node;
     dispatch(loader, request);
@@ -812,6 +889,7 @@ static redisReply *call(struct loader *loader, unsigned database, uint32_t comma
 
     request->has_token = batch != NULL;
     request->is_divisible = batch != NULL && batch->is_divisible;
+    keep_pace(loader, request->size);
     return await_reply(loader, request);
 }
 
@@ -1227,6 +1305,9 @@ static bool read_back(struct loader *loader, struct redis_client *source)
 
 bool loader_verify(struct loader *loader, struct redis_client *source)
 {
+    if (loader_flush(loader)) {
+        await_replicas(loader);
+    }
     if (!loader_flush(loader) || loader->use.databases == 0) {
         return !loader->is_stopped;
     }
@@ -1263,6 +1344,8 @@ struct loader *loader_new(const struct loader_options *options)
     buf_init(&loader->scratch, SIZE_MAX);
     buf_init(&loader->bulk.entries, SIZE_MAX);
     buf_init(&loader->bulk.declined, SIZE_MAX);
+    pace_init(&loader->pace, say_pace, loader);
+    loader->on_backlog = (struct loader_answer){on_backlog, &loader->pace};
     progress_begin(&loader->progress);
     if (getrandom(loader->token_prefix, sizeof(loader->token_prefix), 0) < 0) {
         loader_stop(loader, "the system provides no random numbers");
@@ -1277,6 +1360,9 @@ struct loader *loader_new(const struct loader_options *options)
     if (loader->is_stopped) {
         loader_free(loader);
         return NULL;
+    }
+    if (loader->nodes.is_redis) {
+        loader_end_pacing(loader);
     }
     loader->options.on_tick = options->on_tick;
     return loader;
@@ -1295,6 +1381,7 @@ void loader_free(struct loader *loader)
     LIST_FOR_SAFE (item, after, &loader->waiting) {
         request_free(loader, CONTAINER_OF(item, struct request, item));
     }
+    pace_release(&loader->pace);
     key_sample_release(&loader->sample);
     buf_release(&loader->scratch);
     buf_release(&loader->bulk.entries);

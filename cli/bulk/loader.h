@@ -10,6 +10,8 @@
  * An acknowledged key can still be evicted or flushed. The loader therefore watches
  * the server's evictions (capacity.h), and finally reads a sample of the keys back (key_sample.h).
  *
+ * The writes go only as fast as the slowest replica can take them (pace.h).
+ *
  * The loader has no thread, so it advances only inside its functions. The requests in flight are
  * limited in number and size, and a call waits while they are at the limit. */
 #pragma once
@@ -99,6 +101,8 @@ struct buf loader_take_declined(struct loader *loader);
 MUST_CHECK bool loader_flush(struct loader *loader);
 /* Declare that keys will be written again, as the changes of a source are followed. */
 void loader_require_order(struct loader *loader);
+/* Declare that the writes must keep up with a live source, so that they wait for no replica. */
+void loader_end_pacing(struct loader *loader);
 
 /* Initialize an empty batch. */
 void loader_batch_init(struct loader_batch *batch);
@@ -150,7 +154,8 @@ void loader_expect_databases(struct loader *loader, uint16_t databases);
 /* Report a failure if expected keys may have been evicted. This asks the cluster at most once a
  * second, for a caller that runs for a long time. */
 void loader_check_evictions(struct loader *loader);
-/* Wait for all commands, and report failures if expected keys are gone or will be evicted. After
+/* Wait for all commands and for the replicas that are behind, and report failures if expected keys
+ * are gone or will be evicted. After
  * loader_require_order, a key is expected only if it exists in `source`, which is borrowed, and is
  * NULL otherwise. Return false if the loader has stopped. */
 MUST_CHECK bool loader_verify(struct loader *loader, struct redis_client *source);

@@ -342,6 +342,7 @@ static void take_turn(struct follower *follower, bool may_block)
     }
     if (is_done && follower->last.pending_count == 0) {
         follower->guarded_databases = 0;
+        loader_end_pacing(follower->loader); /* The copy has ended, and the live phase begins. */
     }
     /* A flush would remove the other entries of the work list. */
     bool may_flush = large_keys_count(follower->large) == 0 && !is_incomplete(follower);
@@ -363,6 +364,8 @@ static void on_tick(void *context)
         progress_clear(loader_progress(follower->loader));
         fprintf(stderr, "catching up; a second signal ends the import at once\n");
         follower->interrupted_ms = clock_now_ms();
+        loader_end_pacing(follower->loader);
+        loader_end_pacing(follower->large_loader);
     }
     if (follower->last.pending_count > 0 && !follower->last.is_stalled &&
         clock_now_ms() - follower->interrupted_ms > DRAIN_MS) {
@@ -413,6 +416,7 @@ static void follow(struct follower *follower)
         }
         if (!has_told && !follower->has_failed && has_caught_up(follower)) {
             has_told = true;
+            loader_end_pacing(follower->large_loader);
             progress_clear(loader_progress(follower->loader));
             printf("The target has caught up after %" PRIu64 " changes.\n",
                    follower->changes_count);

@@ -1,6 +1,7 @@
 #include "node/cluster/disk_space.h"
 
 #include "base/mutant.h"
+#include "keyspace/backlog.h"
 #include "keyspace/membership.h"
 
 enum {
@@ -113,6 +114,7 @@ void disk_space_on_stats(struct disk_space_monitor *disk, bool stops_writes)
     update_stall(disk, MAX(level, disk->level));
     keyspace_set_store_behind(env->keyspace,
                               env->shell.store_is_behind || disk->stall != WRITE_STALL_NONE);
+    keyspace_set_compacting(env->keyspace, env->shell.storage.compactions_running > 0);
     disk->stops_writes = stops_writes;
     apply_stall(disk);
     if (level == DISK_SPACE_LOW && disk->level == DISK_SPACE_OK &&

@@ -14,7 +14,8 @@
  * while the largest one would leave less than half of the reserve, and while the queue of unwritten
  * commits is full (node/env/commit_queue.h).
  *
- * Transfers wait earlier: as soon as compaction is half way to a stall (rocks_check_behind). */
+ * Transfers and bulk loads wait earlier: as soon as compaction is half way to a stall
+ * (rocks_check_behind). */
 #pragma once
 
 #include "node/peer/link.h"

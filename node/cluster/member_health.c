@@ -1,6 +1,7 @@
 #include "node/cluster/member_health.h"
 
 #include "base/mutant.h"
+#include "keyspace/backlog.h"
 #include "keyspace/maintenance.h"
 #include "keyspace/membership.h"
 #include "node/cluster/disk_space.h"
@@ -42,6 +43,7 @@ static bool store(struct health_report *stored, struct health_report report)
         stored->disk_is_too_slow == report.disk_is_too_slow &&
         stored->disk_hangs == report.disk_hangs && stored->symptoms == report.symptoms &&
         stored->has_corrupt_file == report.has_corrupt_file &&
+        stored->overdue_writes == report.overdue_writes &&
         hint_reports_equal(&stored->hints, &report.hints) &&
         memcmp(&stored->clients, &report.clients, sizeof(report.clients)) == 0 &&
         stored->unreached_count == report.unreached_count &&
@@ -314,6 +316,8 @@ bool member_health_update(struct member_health *health)
         keyspace_has_corrupt_file(health->env->keyspace);
     own.hints = lasting.hints = keyspace_hint_report(health->env->keyspace);
     lasting.hints.pending_count = own.hints.pending_count > 0; /* A new count alone is no news. */
+    own.overdue_writes = keyspace_overdue_writes(health->env->keyspace);
+    lasting.overdue_writes = own.overdue_writes > 0;
     for (uint16_t i = 0; i < health->members->count; i++) {
         if (link_is_up(health->links, i) || !is_other_member(health, i) ||
             MUTANT(cut_link_not_reported)) {
@@ -343,7 +347,8 @@ struct control_health member_health_report_to(const struct member_health *health
     const struct health_report *report =
         is_partner(health, member) ? &health->reports[health->members->self] : &health->lasting;
     const struct heard_list *heard = &health->heard[health->members->self];
-    const struct hint_report *hints = &health->reports[health->members->self].hints;
+    const struct health_report *own = &health->reports[health->members->self];
+    const struct hint_report *hints = &own->hints;
     uint16_t *unreached = ARENA_ARRAY(&health->env->step, uint16_t, report->unreached_count);
     uint32_t count = 0;
 
@@ -367,6 +372,7 @@ struct control_health member_health_report_to(const struct member_health *health
                                    .hints_are_nearly_full = hints->is_nearly_full,
                                    .hints_awaited = hints->delay.members,
                                    .hints_awaited_count = hints->delay.count,
+                                   .overdue_writes = own->overdue_writes,
                                    .unreached = unreached,
                                    .unreached_count = count,
                                    .heard = heard->members,
@@ -400,6 +406,7 @@ void member_health_on_report(struct member_health *health, uint16_t member,
         checked.disk_hangs = report->disk_hangs && !report->disk_responds;
         checked.symptoms = report->symptoms;
         checked.hints = hints_of(report, members->count);
+        checked.overdue_writes = report->overdue_writes;
         checked.has_corrupt_file = report->has_corrupt_file;
         checked.clients = (struct client_state){.is_at_max_clients = report->is_at_max_clients,
                                                 .stops_soon = report->stops_soon,
@@ -463,6 +470,7 @@ void member_health_describe(const struct member_health *health, uint16_t member,
     out->reports_all = is_partner(health, member);
     out->has_corrupt_file = report->has_corrupt_file;
     out->hints = report->hints;
+    out->overdue_writes = report->overdue_writes;
     out->unreached = report->unreached;
     out->unreached_count = report->unreached_count;
     if (member == health->members->self) { /* A single node has no tick, and so no report. */

@@ -62,6 +62,7 @@ struct member_health {
         uint32_t symptoms;
         struct client_state clients;
         struct hint_report hints;
+        uint64_t overdue_writes; /* See keyspace_overdue_writes. */
         uint16_t unreached_count;
         uint16_t *unreached;              /* Owned. */
     } reports[CONFIGURATION_MEMBERS_MAX]; /* This node's own entry is what its partners get. */

@@ -285,7 +285,7 @@ static bool start_needed(struct compactor *compactor, uint64_t *shrinkage)
 
 /* Take the next step towards reopening the store: end the running plan, flush, or reopen. The
  * reopening holds up all reads and writes, and the flush leaves it only one tick's writes to
- * replay. */
+ * replay. Those are few, because the store counts as behind meanwhile, so bulk work waits. */
 static void advance_reopening(struct compactor *compactor, bool has_flushed)
 {
     if (compactor->is_running) {
@@ -293,6 +293,7 @@ static void advance_reopening(struct compactor *compactor, bool has_flushed)
         ask_to_stop(compactor);
     } else if (has_flushed) {
         rocks_reopen(compactor->storage);
+        compactor->awaits_reopening = false;
     } else {
         compactor->gc = (struct rocks_gc){0};
         start(compactor, NULL, 0, COMPACTOR_REOPENING);
@@ -309,7 +310,8 @@ void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_s
     if (compactor->is_running) {
         follow(compactor, has_space);
     }
-    if (has_space && rocks_needs_reopen(compactor->storage)) {
+    compactor->awaits_reopening = has_space && rocks_needs_reopen(compactor->storage);
+    if (compactor->awaits_reopening) {
         advance_reopening(compactor, was_flushing);
     }
     if (compactor->is_running) {

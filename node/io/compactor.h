@@ -37,6 +37,7 @@ struct compactor {
     uint64_t ticks;
     atomic_uint_least64_t spare_bytes; /* As of the last tick. */
     bool is_requested;                 /* RF.COMPACT waits for the thread. */
+    bool awaits_reopening;             /* The store must be reopened, and has not been yet. */
     struct compaction_report report;   /* Of the latest RF.COMPACT. */
 
     /* The running plan. The thread writes only the last six fields. */

@@ -70,7 +70,8 @@ STRUCT(control_health, true,
     /* From version 3.0: see quorum/hints/hint_report.h. */
     FIELD_NUMBER(20, uint64_t, hints_count)
     FIELD_NUMBER(21, bool, hints_are_nearly_full)
-    FIELD_NUMBERS(22, uint16_t, hints_awaited, .max = CONFIGURATION_MEMBERS_MAX))
+    FIELD_NUMBERS(22, uint16_t, hints_awaited, .max = CONFIGURATION_MEMBERS_MAX)
+    FIELD_NUMBER(23, uint64_t, overdue_writes) /* It has lacked them for seconds. */)
 
 /* A member has done its part in the move of one partition. */
 STRUCT(control_report, true,

@@ -62,6 +62,7 @@ static void on_replicas(void *context, uint16_t partition)
 
     memset(pull->missing_since_ns, 0, sizeof(pull->missing_since_ns));
     pull->truncated_by = 0;
+    pull->awaited_ns = 0;
     region_lag_on_replicas(&anti_entropy->lag, partition);
     anti_entropy->eager_rounds[partition] = DIGEST_EAGER_ROUNDS;
     anti_entropy_run_now(anti_entropy);
@@ -73,6 +74,7 @@ static void on_replica_reset(void *context, uint16_t partition, unsigned replica
 
     ASSERT(replica < VNODE_REPLICAS_MAX);
     anti_entropy->pulls[partition].missing_since_ns[replica] = 0;
+    anti_entropy->pulls[partition].awaited_ns = 0;
 }
 
 static void on_caught_up(void *context, uint16_t partition)
@@ -132,6 +134,9 @@ void anti_entropy_release(struct anti_entropy *anti_entropy)
     region_lag_release(&anti_entropy->lag);
     mem_free(anti_entropy->own);
     mem_free(anti_entropy->eager_rounds);
+    for (uint32_t p = 0; p < anti_entropy->env->options.partitions_count; p++) {
+        dotset_release(&anti_entropy->pulls[p].awaited);
+    }
     mem_free(anti_entropy->pulls);
 }
 
@@ -508,7 +513,11 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
     }
     vnode_unpin_replicated(partition, replicas_count, (unsigned)self);
     vnode_save_pins(anti_entropy->vnodes, index);
-    round->missing += pull_update_lag(anti_entropy, index);
+    uint64_t missing = pull_update_lag(anti_entropy, index);
+    round->missing += missing;
+    if (missing > 0 && pull_is_overdue(anti_entropy, index)) {
+        round->overdue += missing;
+    }
     if (replica_list_spans_regions(&env->replicas[index])) {
         region_lag_update(&anti_entropy->lag, index);
     }
@@ -639,6 +648,7 @@ static void on_timer(void *context, struct timer *timer)
         } else if (step == parts) {
             tombstone_pass_begin(&anti_entropy->tombstones, ROUND_TOMBSTONES_MAX);
             anti_entropy->missing = round->missing;
+            anti_entropy->overdue = round->overdue;
             pull_request(anti_entropy);
             orphan_resolve_due(&anti_entropy->resolution);
         } else {

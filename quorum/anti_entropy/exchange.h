@@ -11,6 +11,7 @@
  *   log_gc.h        truncates the dot log once all replicas have a write, or archives it
  *   tombstone_gc.h  removes tombstones once all replicas have them
  *   region_lag.h    measures how far the other regions are behind
+ *   backlog.h       tells a bulk load how far the members are behind
  *   orphan.h        finds stored versions whose dots are in no dot set
  *
  * Equal dot sets do not prove equal data on a faulty disk: scrub/compare.h compares checksums. Read
@@ -46,6 +47,7 @@ struct anti_entropy_round {
     size_t log_left;      /* The remaining budget of log bytes. */
     uint32_t blocks_left; /* The remaining budget of archive blocks to delete. */
     uint64_t missing;     /* The writes that the visited partitions lack. */
+    uint64_t overdue;     /* Those of them that count for pull_is_overdue. */
     bool is_split;        /* The round yields between its steps. */
     uint64_t sequence;    /* The open batch when the round began. */
     bool checkpointed;    /* The last checkpoint was durable when the round began. */
@@ -71,6 +73,9 @@ struct pull_state {
     uint64_t arrived_ns;    /* When the current response arrived; 0: it has not. */
     bool is_paused;         /* The pull is open, and its next request to `source` has to wait. */
     uint16_t source;
+    struct dotset
+        awaited;         /* The dots of all reports at `awaited_ns`, when the vnode lacked some. */
+    uint64_t awaited_ns; /* 0: nothing is awaited. */
 };
 
 /* The anti-entropy rounds of this node. */
@@ -102,6 +107,7 @@ struct anti_entropy {
     uint32_t pulls_open;      /* The requests whose last response has not arrived. */
     uint32_t pulls_paused;
     uint64_t missing;              /* The writes that this node lacked in the last round. */
+    uint64_t overdue;              /* Those of them that count for pull_is_overdue. */
     struct throttle_stream stream; /* Paces the pulls of a long catch-up. */
     struct timer pull_timer;       /* Fires when the throttle permits another pull. */
 };

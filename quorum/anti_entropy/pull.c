@@ -30,6 +30,7 @@
 
 enum {
     PULL_GRACE_MS = 1500,    /* Writes that were in flight have arrived by then. */
+    OVERDUE_MS = 3000,       /* A pull has repaired a small loss by then. */
     PULLS_OPEN_MAX = 32,     /* The pulls that may await their last response. */
     PULLS_OPEN_BUSY_MAX = 8, /* The limit while the node is busy. */
     BUSY_REQUESTS = 64,      /* The node is busy with this many requests in flight. */
@@ -76,6 +77,35 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
                    is_suspect ? &KIND_SUSPECT_CATCH_UP : &KIND_CATCH_UP, unable);
 }
 
+/* Begin to await the dots of the present reports, unless earlier ones are still missing. */
+static void update_awaited(struct anti_entropy *anti_entropy, uint16_t index, bool lacks)
+{
+    const struct replica_list *replicas = &anti_entropy->env->replicas[index];
+    const struct vnode *partition = &anti_entropy->vnodes->partitions[index];
+    struct pull_state *pull = &anti_entropy->pulls[index];
+
+    if (lacks && pull->awaited_ns != 0 && !dotset_covers(&partition->vector, &pull->awaited)) {
+        return;
+    }
+    dotset_release(&pull->awaited);
+    dotset_init(&pull->awaited);
+    pull->awaited_ns = lacks ? anti_entropy->env->now.ns : 0;
+    for (unsigned i = 0; lacks && i < replicas->count; i++) {
+        if ((int)i != replicas->self && partition->report_valid[i]) {
+            dotset_join(&pull->awaited, &partition->reports[i]);
+        }
+    }
+}
+
+bool pull_is_overdue(const struct anti_entropy *anti_entropy, uint16_t index)
+{
+    uint64_t since_ns = anti_entropy->pulls[index].awaited_ns;
+
+    return since_ns != 0 && anti_entropy->env->now.ns - since_ns >= OVERDUE_MS * NS_PER_MS &&
+           !handoff_is_joining(anti_entropy->vnodes, index) &&
+           !vnode_is_excluded(anti_entropy->vnodes, index);
+}
+
 uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
@@ -111,6 +141,7 @@ uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
         pull->unverified = 0;
         pull->doubted = 0;
     }
+    update_awaited(anti_entropy, index, lacks);
     vnode_set_lags(partition, lacks);
     return missing;
 }

@@ -4,6 +4,7 @@
 #include "keyspace/undo/kept_flush.h"
 #include "redis/command/admin/acl.h"
 #include "redis/command/admin/acl_log.h"
+#include "redis/command/admin/bulk_load.h"
 #include "redis/command/admin/client.h"
 #include "redis/command/admin/client_tracking.h"
 #include "redis/command/admin/cluster.h"

@@ -120,6 +120,7 @@ struct view_member {
     bool has_corrupt_file;
     uint32_t symptoms; /* Of another member: see redis/session/symptoms.h. */
     struct hint_report hints;
+    uint64_t overdue_writes; /* The writes that it has lacked for more than a few seconds. */
     uint16_t unreached_count;
     const uint16_t *unreached; /* The indexes of the members to which it has no live link. */
     uint16_t heard_count;

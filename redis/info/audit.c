@@ -461,9 +461,12 @@ static struct entry *take_entries(const struct call *call)
 
 void audit_begin(const struct invocation *in)
 {
-    /* RF.BULKLOAD stands for the batches that follow it. */
-    if (audit_covers(in->clients, in->command) &&
-        !(in->session->mode.bulk_load && is_named(in->command, "rf.bulkwrite"))) {
+    /* RF.BULKLOAD stands for the batches and the questions about the backlog that follow it. */
+    bool is_part_of_load =
+        in->session->mode.bulk_load && (is_named(in->command, "rf.bulkwrite") ||
+                                        (is_named(in->command, "rf.bulkload") && in->argc > 1));
+
+    if (audit_covers(in->clients, in->command) && !is_part_of_load) {
         (void)add_entry(in->call, in, in->session->database);
     }
 }

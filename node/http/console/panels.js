@@ -22,6 +22,8 @@ function verdict(status, alerts) {
   const share = (count) => `${format.integer(count)} of ${format.plural(status.map.length, "partition")}`;
   const [own, reason] = status.verdict.split(/; (.*)/);
   const state = alerts.length > 0 && ["healthy", "rebalancing", "catching up"].includes(own) ? "needs attention" : own;
+  const lacking = status.members.filter((member) => member.writes_lacking > 0)
+    .map(({ name, writes_lacking: count }) => `${name} lacks ${format.plural(count, "write")}`).join(", ");
   const [tone, text] = {
     "not serving": ["bad", `${status.node} is ${status.waiting}.`],
     "regional only": ["bad", `Requests with the scope region work here. Others fail for ${share(status.partitions_without_quorum)}.`],
@@ -29,7 +31,7 @@ function verdict(status, alerts) {
     degraded: ["warning", `All keys are available, but a replica is missing for ${share(status.partitions_under_replicated)}.`],
     "needs attention": ["warning", "Every partition has a quorum."],
     rebalancing: ["moving", "All keys are available while partitions move to their new replicas."],
-    "catching up": ["moving", `Some replicas on ${status.node} may lack recent writes.`],
+    "catching up": ["moving", lacking ? `${lacking} that other replicas have.` : `Some replicas on ${status.node} may lack recent writes.`],
     healthy: ["good", "Every partition has all of its replicas."],
   }[state] ?? ["bad", `${reason}.`];
 

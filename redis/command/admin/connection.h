@@ -32,9 +32,6 @@ enum run run_waitaof(struct invocation *in);
 /* RF.FALLBACKS: reply with the number of fallback nodes that acknowledged this connection's last
  * write. The number is 0 without a sloppy quorum. */
 enum run run_rf_fallbacks(struct invocation *in);
-/* RF.BULKLOAD: until RESET, raise this connection's limits on requests and on siblings to what a
- * cluster with the same options can hold, so that all such data can be written again. */
-enum run run_rf_bulkload(struct invocation *in);
 /* SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]: stop the node gracefully, without a reply. ABORT is
  * always an error, NOW skips shutdown-delay-ms, and the other options have no effect. */
 enum run run_shutdown(struct invocation *in);
