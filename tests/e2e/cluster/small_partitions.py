@@ -12,12 +12,22 @@ MOVED_S = 120
 PARTITIONS = 8
 MOVED = 2  # Each old node gives so many partitions to the fourth.
 KEYS = [f"key:{index}" for index in range(200)]
+WRITE_BUFFER, VOTED_SIZE = 16 << 20, 1000
+OPTIONS = {"partitions": PARTITIONS, "write-buffer-bytes": WRITE_BUFFER}
 
 
 def write_all(cluster, prefix):
     with cluster[0].connect(30) as connection:
         for key in KEYS:
             check_equal(served(connection, "SET", key, prefix + key), "OK", "SET")
+
+
+def commit_many_votes(cluster):
+    """The votes pass the meta family, and are deleted. They add up to a sixth of a write buffer."""
+    words = [word for key in KEYS for word in (key, "v" * VOTED_SIZE)]
+    with cluster[0].connect(30) as connection:
+        for _ in range(WRITE_BUFFER // 6 // (len(KEYS) * VOTED_SIZE)):
+            check_equal(served(connection, "MSET", *words), "OK", "MSET")
 
 
 def wait_settled(nodes, partitions):
@@ -29,8 +39,9 @@ def wait_settled(nodes, partitions):
 
 
 def a_small_join_writes_no_table_file(cluster):
-    write_all(cluster, "old")
     before = [set(table_files(node)) for node in cluster]
+    commit_many_votes(cluster)
+    write_all(cluster, "old")
     cluster.add_node()
     wait_settled(cluster.nodes, PARTITIONS - MOVED)
     for node, files in zip(cluster, before):
@@ -59,7 +70,7 @@ def the_partitions_return_by_fills(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, 3, {"partitions": PARTITIONS}, long_timeout=True) as cluster:
+    with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         run_steps([a_small_join_writes_no_table_file, the_partitions_return_by_fills], cluster)
 
 
