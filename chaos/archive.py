@@ -13,7 +13,7 @@ from chaos.services import ENTRY_TTL_S, Workload, content, judge
 SIZES = [300] * 6 + [1200] * 3 + [14_600]  # Of consecutive keys.
 # This many keys share a hash tag, like those of one tenant. Their partition then exceeds transfer-fill-min-bytes,
 # however small the whole of the data is.
-GROUP = 200
+GROUP = 1000
 HASH_EVERY = 500  # One key in this many is a hash with several pages.
 FIELDS, FIELD_BYTES = 80, 200
 TTL_EVERY = 3

@@ -10,7 +10,7 @@ import random
 DESCRIPTION = "Grow a cluster in three zones, and play eight troubles under load, first alone and then in pairs."
 # In the order of the week, which is also the order within a pair.
 TROUBLES = ("burst", "hung_disk", "full_disk", "changed_bit", "cut_link", "lost_node", "new_addresses", "restarts")
-DATA = "64mb"  # About 150 of the 1024 partitions then move by a fill, and the others are merged.
+DATA = "64mb"  # About 30 of the 1024 partitions then move by a fill, and the others are merged.
 ROUNDS = len(TROUBLES) - 1
 
 

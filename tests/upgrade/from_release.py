@@ -43,7 +43,7 @@ STEPS = 10
 LINK_DELAY_MS, PACE_S = 1, 0.04
 STORED = 10  # The database of the keys that only move.
 STORED_KEYS, STORED_SIZE = 30000, 1000
-BATCH_KEYS = 100  # So many keys share a hash tag, which makes their partition large enough for a fill.
+BATCH_KEYS = 1000  # So many keys share a hash tag, which makes their partition large enough for a fill.
 
 
 class Outage(typing.NamedTuple):

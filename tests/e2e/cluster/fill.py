@@ -20,7 +20,12 @@ MOVED_S = 120
 # At this rate, the fill of a partition takes more than ten seconds. It ends only once the test lifts the limit.
 SLOW, FAST = "64kb", "200mb"
 # A partition is several table files wide.
-OPTIONS = {"partitions": 4, "write-buffer-bytes": "64kb", "transfer-bytes-per-second": SLOW}
+OPTIONS = {
+    "partitions": 4,
+    "write-buffer-bytes": "64kb",
+    "transfer-bytes-per-second": SLOW,
+    "transfer-fill-min-bytes": 1,
+}
 # Small values, separate payloads and paged values, as (number, size).
 SIZES = ((300, 3000), (100, 20000), (8, 300000))
 STRINGS = {

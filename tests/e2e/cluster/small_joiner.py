@@ -44,7 +44,7 @@ class SmallJoinerCluster(Cluster):
         self.joiner = DemoNode(self, 4)
         self.joiner.log = os.path.join(self.root, "n4.log")
         self.joiner.directory = self.disk.data
-        options = {**OPTIONS, "disk-reserve": f"{RESERVE_MB}mb"}
+        options = {**OPTIONS, "disk-reserve": f"{RESERVE_MB}mb", "transfer-fill-min-bytes": 1}
         self.joiner.command = join_command(self, self.joiner) + [f"--{key}={value}" for key, value in options.items()]
         return self
 

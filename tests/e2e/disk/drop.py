@@ -16,7 +16,7 @@ from tests.support.cases import arguments, main, run_steps
 
 MOVED_S = 120
 # A partition is several table files wide.
-OPTIONS = {"partitions": 8, "write-buffer-bytes": 128 << 10}
+OPTIONS = {"partitions": 8, "write-buffer-bytes": 128 << 10, "transfer-fill-min-bytes": 1}
 VALUES = {f"filler{i}": random.Random(i).randbytes(2000) for i in range(3000)}
 
 
@@ -59,7 +59,7 @@ def the_keys_are_in_table_files(cluster, _):
 def a_killed_node_finishes_its_drops(cluster, _):
     full = {node: table_bytes(node) for node in cluster}
     killed = cluster[1]
-    cluster.add_node()
+    cluster.add_node("--transfer-fill-min-bytes", "1")
     wait_until(lambda: number(killed, "cleanup_keys_deleted") > 0, "a drop begins", MOVED_S)
     killed.kill()
     killed.start()

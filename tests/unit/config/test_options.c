@@ -105,7 +105,7 @@ static const struct limits SIZES[] = {
     {"peer-queue-max-bytes", "64mb", 1 << 20, 16ULL << 30},
     {"log-max-bytes", "auto", 0, 1ULL << 40},
     {"trace-file-max-bytes", "32mb", 1 << 20, 64ULL << 30},
-    {"transfer-fill-min-bytes", "128kb", 0, 64ULL << 30},
+    {"transfer-fill-min-bytes", "1mb", 0, 64ULL << 30},
     {"transfer-bytes-per-second", "200mb", 64 << 10, 64ULL << 30},
     {"scrub-bytes-per-second", "4mb", 4 << 10, 64ULL << 30},
     {"disk-reserve", "2gb", 0, 1ULL << 40},
