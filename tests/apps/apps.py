@@ -48,7 +48,7 @@ def run_case(command, log, ports, jobs):
 
 
 def measure_rate(command, log, ports, jobs):
-    """Run the case of a job queue until it prints its jobs per second, and return those. `./dev bench` uses this."""
+    """Run the case of a job queue until it prints its jobs per second, and return those. The benchmarks use this."""
 
     def rate():
         has_ended = case.poll() is not None

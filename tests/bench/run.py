@@ -13,7 +13,7 @@ from chaos.support.checks import check
 from chaos.support.processes import run
 from tests.bench.suite import interference, plots, publish, results, scaling, tables, zones
 from tests.bench.suite.runner import Runner
-from tests.bench.suite.sections import SECTIONS, STORED_SIZES, TARGET_SECTIONS
+from tests.bench.suite.sections import SECTIONS, STORED_SIZES
 from tests.support.cases import main
 
 # The sections that start their own clusters, and the functions that return their rows.
@@ -23,26 +23,18 @@ OWN_CLUSTERS = {"interference": interference.rows, "nodes": scaling.rows, "zones
 def parse_arguments():
     sections = "\n".join(f"  {name:12} {section.__doc__}" for name, section in SECTIONS.items())
     parser = argparse.ArgumentParser(
-        prog="./dev bench",
+        prog="./dev bench --sections",
         description=__doc__.split("\n", 1)[0],
         epilog=f"sections:\n{sections}",
         formatter_class=argparse.RawTextHelpFormatter,
     )
-    which = parser.add_mutually_exclusive_group()
-    which.add_argument(
+    parser.add_argument(
         "--only",
         nargs="+",
         choices=SECTIONS,
         default=SECTIONS,
         metavar="SECTION",
         help="run, draw or publish only these sections",
-    )
-    which.add_argument(
-        "--targets",
-        dest="only",
-        action="store_const",
-        const=TARGET_SECTIONS,
-        help=f"the same as --only {' '.join(TARGET_SECTIONS)}",
     )
     parser.add_argument("--seconds", type=float, default=2, help="length of a round that is not measured by work (2)")
     parser.add_argument(

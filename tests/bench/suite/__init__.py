@@ -1,4 +1,4 @@
-"""The benchmark behind `./dev bench`.
+"""The benchmark behind `./dev bench --sections`.
 
     sections.py   what is measured: each section is a list of batches of cases
     runner.py     starts and loads the systems, and measures the cases

@@ -6,6 +6,8 @@ The text between `<!-- bench:NAME -->` and `<!-- /bench -->` in a page belongs t
 import re
 
 from chaos.support.checks import check
+from tests.bench.features import report
+from tests.bench.features.report import FEATURES
 from tests.bench.suite import plots, results, routine, sizing, tables
 from tests.bench.suite.sections import BASELINE, KVROCKS, MOVES, README_SECTIONS, STORED_SIZES
 
@@ -34,6 +36,9 @@ def generated_files(runs):
     runs = {name: run.without(BASELINE) for name, run in runs.items()}
     files = {results.ROOT / "docs/images" / name: text for name, text in plots.all_plots(runs).items()}
     page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
+    sweep = runs.pop(FEATURES, None)
+    if sweep:
+        files[results.ROOT / "docs/images" / plots.file_name(FEATURES)] = report.plot(sweep)
     common = tables.common_conditions([run for name, run in runs.items() if name not in SELF_CONTAINED])
     files[page] = fill(
         page,
@@ -43,7 +48,8 @@ def generated_files(runs):
             for name, run in runs.items()
             if name != MOVES
         }
-        | {"origin": common or tables.origin(runs.values())},
+        | {"origin": common or tables.origin(runs.values())}
+        | ({FEATURES: report.for_manual(sweep, f"images/{plots.file_name(FEATURES)}")} if sweep else {}),
     )
     page, blocks = results.ROOT / "docs/operating/sizing.md", {}
     if all(name in runs for name in sizing.SECTIONS):
@@ -60,7 +66,7 @@ def publish(runs):
     """Merge `runs` into the published results, and regenerate the documents."""
     for name, run in runs.items():
         check(
-            name == MOVES or run.conditions["rounds"] >= ROUNDS_MIN,
+            name in (MOVES, FEATURES) or run.conditions["rounds"] >= ROUNDS_MIN,
             f"the section {name} has fewer than {ROUNDS_MIN} rounds",
         )
         check(name != "default" or tables.write_buffers(run), "the section default must be measured by work")
@@ -70,7 +76,7 @@ def publish(runs):
         )
         check(name != "cache" or KVROCKS in run.distinct("system"), "the README needs Kvrocks in the section cache")
     merged = {**results.read(PUBLISHED), **runs}
-    check(merged, "there are no results: run ./dev bench first")
+    check(merged, "there are no results: run ./dev bench --sections first")
     files = generated_files(merged)
     results.write(PUBLISHED, merged)
     for path, text in files.items():
@@ -81,4 +87,7 @@ def publish(runs):
 def verify():
     """Fail unless the documents show exactly the published results."""
     for path, text in generated_files(results.read(PUBLISHED)).items():
-        check(path.exists() and path.read_text() == text, f"{path} differs from {PUBLISHED}: run ./dev bench --publish")
+        check(
+            path.exists() and path.read_text() == text,
+            f"{path} differs from {PUBLISHED}: run ./dev bench --sections --publish",
+        )

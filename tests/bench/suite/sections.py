@@ -326,4 +326,3 @@ SECTIONS = {
 }
 MOVES = "moves"  # A further section of the published results, which `./dev bench --moves` measures.
 README_SECTIONS = ("cache",)
-TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")
