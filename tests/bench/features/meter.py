@@ -11,11 +11,13 @@ import os
 import statistics
 import time
 
-from tests.bench.systems import Kvrocks, Ringfort, ask, cpu_seconds
+from chaos.support.resp import Connection
+from tests.bench.features.clients import TIMEOUT_S
+from tests.bench.systems import Kvrocks, Ringfort, cpu_seconds
 
 IDLE_WINDOWS, IDLE_WINDOW_S = 5, 0.3
 QUIET_WINDOW_S, QUIET_FRACTION = 0.01, 0.15  # The share of one core below which the foreground is quiet.
-QUIET_S_MAX = 5
+QUIET_S_MAX = 2
 
 Reading = collections.namedtuple("Reading", "time_s foreground_s")
 
@@ -53,9 +55,12 @@ class Meter:
             self.threads_s[path] = int(text.split()[0]) / 1e9
         return Reading(time.monotonic(), sum(self.threads_s.values()))
 
+    def idle_s(self, before, after):
+        return self.idle_rate * (after.time_s - before.time_s)
+
     def used_s(self, before, after):
         """Return the foreground's time between two readings, beyond that of the idle system."""
-        return after.foreground_s - before.foreground_s - self.idle_rate * (after.time_s - before.time_s)
+        return after.foreground_s - before.foreground_s - self.idle_s(before, after)
 
     def settle(self):
         """Wait until the foreground has finished its work, as a replica that lags must. Return a reading."""
@@ -74,8 +79,8 @@ class Meter:
     def logged_bytes(self):
         """Return the bytes that one replica has written to its write-ahead log. redis-server does not compact."""
         if isinstance(self.system, Ringfort):
-            info = ask(self.system.ports[0], "INFO", "ringfort")
-            return int(info.partition(b"\nstorage_commit_bytes:")[2].split()[0])
+            with Connection(self.system.ports[0], TIMEOUT_S) as connection:
+                return int(connection.info()["storage_commit_bytes"])
         if isinstance(self.system, Kvrocks):  # A replica has no clients, so it writes nothing else.
             return sum(int(text.split()[3]) for _, text in self.thread_files("io", self.system.pids()[1:2]))
         return 0

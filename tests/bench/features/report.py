@@ -1,8 +1,8 @@
 """Formats the results of the sweep.
 
 They are the section FEATURES of a result file (../suite/results.py), with one entry for each `workload` and `system`. An
-entry has the `group` of the summary and, per operation, the `cpu_us`, the `compaction_us` among those, and the `logged_bytes`
-of one replica. Ringfort's entry can also have a `note` on what the peers ran, and `is_dearer`.
+entry has the `group` of the summary and, per operation, the `cpu_us`, the `compaction_us` among those, the `idle_us` that
+were subtracted, and the `logged_bytes` of one replica. Ringfort's entry can also have a `note` on what the peers ran, and `is_dearer`.
 """
 
 import collections
@@ -42,6 +42,11 @@ def ratio(entries, system):
     return entries[RINGFORT]["cpu_us"] / max(entries[system]["cpu_us"], 0.001)
 
 
+def is_uncertain(entries):
+    """On a busy machine, a run lasts so long that the idle work of a system outweighs that of the row."""
+    return any(entry["idle_us"] > entry["cpu_us"] for entry in entries.values())
+
+
 def ratios(run, group, system):
     """Return Ringfort's multiples of a system in one group, in ascending order."""
     found = [ratio(entries, system) for entries in by_workload(run) if entries[RINGFORT]["group"] == group]
@@ -57,7 +62,7 @@ def table(run, workloads, system):
         own = entries[RINGFORT]
         lines.append(
             [
-                own["workload"] + (f" [{own['note']}]" if "note" in own else ""),
+                own["workload"] + " (?)" * is_uncertain(entries) + (f" [{own['note']}]" if "note" in own else ""),
                 *(f"{number(ratio(entries, other))}×" for other in others(run)),
                 *(number(entries[name]["cpu_us"]) for name in (RINGFORT, *others(run))),
             ]
@@ -88,10 +93,12 @@ def dearer(run):
 
 def caption(run):
     peers = [f"{NAMES[system]} {run.row(system)['version']}" for system in others(run) if system != BASELINE]
+    uncertain = sum(map(is_uncertain, by_workload(run)))
+    warning = f" **In {uncertain} rows, marked (?), a system spent more time on idle work than on the row.**"
     return (
         f"Measured with `--elements {run.conditions['elements']} --seconds {run.conditions['seconds']:g} "
         f"--rounds {run.conditions['rounds']}`{' beside ' * bool(peers)}{' and '.join(peers)}. {tables.origin([run])}"
-    )
+    ) + warning * bool(uncertain)
 
 
 def everything(run):

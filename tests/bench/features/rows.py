@@ -3,10 +3,10 @@
 import collections
 import dataclasses
 
-from chaos.support.resp import fields
+from chaos.support.resp import Connection, fields
 from tests.bench.features import data_types, interfaces, tools
+from tests.bench.features.clients import TIMEOUT_S
 from tests.bench.features.operations import Scale
-from tests.bench.systems import ask
 
 CLIENTS = 32
 PIPELINE_DEPTH = 16
@@ -85,7 +85,9 @@ def all_rows(elements, clients_max=CLIENTS):
 def command_families(port):
     """Return {family: names of its commands}, from the table of commands of a running node."""
     families = collections.defaultdict(set)
-    for name, description in fields(ask(port, "COMMAND", "DOCS")).items():
+    with Connection(port, TIMEOUT_S) as connection:
+        descriptions = fields(connection.call("COMMAND", "DOCS"))
+    for name, description in descriptions.items():
         families[fields(description)["group"].decode()].add(name.upper())
     return families
 

@@ -70,14 +70,15 @@ def the_worst_row_is_first(_):
     costs = {"cheap": (10, 40, 10), "dear": (40, 10, 20)}
     entries = [
         {"workload": name, "system": system, "version": "1", "group": rows.SMALL, "cpu_us": cost}
-        | {"is_dearer": name == "dear"}
+        | {"is_dearer": name == "dear", "idle_us": 11 if name == "cheap" else 9}
         for name in costs
         for system, cost in zip((RINGFORT, KVROCKS, BASELINE), costs[name])
     ]
     found = results.Run({"rows": entries, **dict.fromkeys(("elements", "seconds", "rounds", "commit", "machine"), 1)})
     check(report.everything(found).splitlines()[2].startswith("| dear | 4.0× | 2.0× |"), report.everything(found))
     check("| 2 | 1.0× | 4.0× | 1.4× | 2.0× |" in report.summary(found), report.summary(found))
-    check("| dear |" in report.dearer(found) and "| cheap |" not in report.dearer(found), report.dearer(found))
+    check("| cheap (?) |" in report.everything(found), "a row with more idle work than its own is marked")
+    check("| dear |" in report.dearer(found) and "| cheap" not in report.dearer(found), report.dearer(found))
 
 
 def body():

@@ -36,6 +36,7 @@ class Sample:
     operations: int
     elapsed_s: float
     foreground_s: float
+    idle_s: float  # What has been subtracted from the foreground.
     logged_bytes: int
     entered: object = None  # The readings of the meter before the run was prepared,
     left: object = None  # and after its clients had gone.
@@ -128,8 +129,9 @@ class Sweep:
         before, children_s = reading(), children_seconds()
         operations = action()
         elapsed_s = time.monotonic() - before.time_s
-        used_s = meter.used_s(before, reading()) + children_seconds() - children_s
-        return Sample(operations, elapsed_s, used_s, meter.logged_bytes() - logged_before)
+        after = reading()
+        used_s = meter.used_s(before, after) + children_seconds() - children_s
+        return Sample(operations, elapsed_s, used_s, meter.idle_s(before, after), meter.logged_bytes() - logged_before)
 
     def run_workload(self, target, row):
         workload = row.workload
@@ -258,6 +260,7 @@ class Sweep:
             "group": row.group,
             "cpu_us": round(self.cpu_us(row, name, price), 3),
             "compaction_us": round(1e6 * logged_bytes * price, 1),
+            "idle_us": round(1e6 * sum(sample.idle_s for sample in samples) / operations, 1),
             "logged_bytes": round(logged_bytes),
             "rate": round(operations / sum(sample.elapsed_s for sample in samples), 1),
             "operations": operations,
