@@ -1,5 +1,6 @@
 #include "redis/script/lib_standard.h"
 
+#include "redis/script/lib_bit.h"
 #include "redis/script/lib_pattern.h"
 #include "redis/script/readonly.h"
 #include "redis/script/vm.h"
@@ -9,8 +10,6 @@
 #include <lua.h>
 #include <lualib.h>
 #include <math.h>
-
-#include <lua-bitop.h>
 
 /* ---- Guards. Upvalue 1 is the original function, which has no upvalues of its own. ---- */
 
@@ -70,17 +69,6 @@ static int coroutine_new(lua_State *lua)
     vm_adopt_coroutine(lua_tothread(lua, -1));
     lua_pop(lua, 1);
     return 1;
-}
-
-/* The original negates the width and overruns its buffer for INT_MIN (CVE-2024-31449). */
-static int bit_tohex(lua_State *lua)
-{
-    if (!lua_isnoneornil(lua, 2)) {
-        lua_Number width = luaL_checknumber(lua, 2);
-        lua_pushnumber(lua, width >= -8 ? MIN(width, 8) : -8);
-        lua_replace(lua, 2);
-    }
-    return call_original(lua);
 }
 
 /* Replace a numeric string by its number. Lua parses it with strtod, where the timer cannot suspend
@@ -390,9 +378,8 @@ static void open_table_math_bit(lua_State *lua)
     guard(lua, "max", call_with_numbers);
     guard(lua, "min", call_with_numbers);
 
-    open_library(lua, luaopen_bit, "bit");
+    open_library(lua, lib_bit_open, "bit");
     lua_getglobal(lua, "bit");
-    guard(lua, "tohex", bit_tohex);
     guard(lua, "band", call_with_numbers);
     guard(lua, "bor", call_with_numbers);
     guard(lua, "bxor", call_with_numbers);

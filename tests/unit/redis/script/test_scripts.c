@@ -174,6 +174,17 @@ TEST(libraries_have_their_documented_behaviour)
         {"return cjson.decode('{')", "~user_script:1: Expected object key string"},
         {"return {bit.tohex(255, -2), bit.bxor(5, 1), bit.tohex(1, -2^31)}",
          "*3 $2 FF :4 $8 00000001"},
+        {"return {bit.tobit(2^32 + 5), bit.tobit(2^31), bit.tobit(2.5), bit.tobit(-3.5), "
+         "bit.bnot(0)}",
+         "*5 :5 :-2147483648 :2 :-4 :-1"},
+        {"return {bit.band(14, 7, -1), bit.bor(1, 2, 8), bit.bxor(1, 3, 7), bit.bswap(0x80)}",
+         "*4 :6 :11 :5 :-2147483648"},
+        {"return {bit.lshift(1, 33), bit.rshift(-256, 28), bit.arshift(-256, 4), "
+         "bit.rol(2^31 + 1, 1), bit.ror(6, 1), bit.ror(6, 0), bit.rol(6, -1)}",
+         "*7 :2 :15 :-16 :3 :3 :6 :3"},
+        {"return bit.tohex(-2) .. bit.tohex(0xabc, 2) .. bit.tohex(1, 0) .. bit.tohex(10, 99)",
+         "$18 fffffffebc0000000a"},
+        {"bit.lshift(1)", "~bad argument #2 to 'lshift' (number expected, got no value)"},
         {"return cmsgpack.pack({1, -33, 'a'}, {[2]=true}, 1.5, 2^32) == "
          "'\\147\\1\\208\\223\\161a\\129\\2\\195\\202\\63\\192\\0\\0\\207\\0\\0\\0\\1\\0\\0\\0\\0'",
          ":1"},
