@@ -110,7 +110,7 @@ def page_of(facts):
     try:
         library = CHART_JS.read_text(encoding="utf-8")
     except OSError as problem:
-        raise Failed(f"the report needs Chart.js, from the package libjs-chart.js: {problem}") from None
+        raise Failed(f"the report needs Chart.js, which the build puts beside check_history: {problem}") from None
     script = library + "\n" + (PAGE / "report.js").read_text(encoding="utf-8")
     return string.Template((PAGE / "report.html").read_text(encoding="utf-8")).substitute(
         style=(PAGE / "report.css").read_text(encoding="utf-8"),

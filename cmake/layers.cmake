@@ -11,14 +11,14 @@ if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize" AND (CMAKE_C_FLAGS MATCHES "-O[23s]" O
 endif()
 
 # The libraries from outside that a folder adds to those of the folders below it.
-set(OUTSIDE_base PkgConfig::XXHASH OpenSSL::Crypto ${MSGPACK_LIBRARY} m)
-set(OUTSIDE_redis_script PkgConfig::LUA)
+set(OUTSIDE_base lib::XXHASH OpenSSL::Crypto lib::MSGPACK m)
+set(OUTSIDE_redis_script lib::LUA)
 set(OUTSIDE_node_tls OpenSSL::SSL)
-set(OUTSIDE_node_http PkgConfig::HIREDIS PkgConfig::MICROHTTPD)
-set(OUTSIDE_client PkgConfig::HIREDIS PkgConfig::JANSSON Threads::Threads)
-set(OUTSIDE_node_io rf_storage_rocks PkgConfig::UV)
-set(OUTSIDE_cli_backup ${ZSTD_LIBRARY})
-set(OUTSIDE_cli_bug_report ${ZLIB_LIBRARY})
+set(OUTSIDE_node_http lib::HIREDIS lib::MICROHTTPD)
+set(OUTSIDE_client lib::HIREDIS lib::JANSSON Threads::Threads)
+set(OUTSIDE_node_io rf_storage_rocks lib::UV)
+set(OUTSIDE_cli_backup lib::ZSTD)
+set(OUTSIDE_cli_bug_report lib::ZLIB)
 
 function(folder_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "FILES;LINK")
@@ -74,7 +74,7 @@ endforeach()
 # RocksDB is a library of its own, so that the simulator and most tests do not link it.
 file(GLOB files CONFIGURE_DEPENDS storage/rocks*.c)
 folder_library(rf_storage_rocks FILES ${files}
-  LINK rf_storage rocksdb_static Threads::Threads ${CMAKE_DL_LIBS})
+  LINK rf_storage lib::ROCKSDB Threads::Threads ${CMAKE_DL_LIBS})
 
 # Make the static libraries call __wrap_NAME of `library` in place of each function NAME.
 function(wrap_calls library)
@@ -86,12 +86,11 @@ wrap_calls(rf_node_io pread readahead write) # node/io/disk_wait.c
 wrap_calls(rf_storage_rocks pthread_cond_timedwait) # storage/rocks_clock.c
 
 # Embed the files of the web console in the program.
-find_file(CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_DEFAULT_PATH REQUIRED)
 file(GLOB CONSOLE_FILES CONFIGURE_DEPENDS node/http/console/*)
 add_custom_command(OUTPUT ${CMAKE_BINARY_DIR}/node/assets.inc
-  COMMAND ${CMAKE_COMMAND} "-DFROM=${CONSOLE_FILES};${CHART_JS}"
+  COMMAND ${CMAKE_COMMAND} "-DFROM=${CONSOLE_FILES};${CHART_JS_COPY}"
           -DTO=${CMAKE_BINARY_DIR}/node/assets.inc -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
-  DEPENDS ${CONSOLE_FILES} ${CHART_JS} cmake/embed.cmake VERBATIM)
+  DEPENDS ${CONSOLE_FILES} ${CHART_JS_COPY} cmake/embed.cmake VERBATIM)
 target_sources(rf_node_http PRIVATE ${CMAKE_BINARY_DIR}/node/assets.inc)
 target_include_directories(rf_node_http PRIVATE ${CMAKE_BINARY_DIR})
 

@@ -15,8 +15,7 @@ function(waits seconds)
   set_tests_properties(${ARGN} PROPERTIES COST ${seconds})
 endfunction()
 
-# Debian's Python libraries, such as python3-redis, are installed for its own interpreter.
-find_program(PYTHON python3 HINTS /usr/bin REQUIRED)
+pkg_check_modules(CHECK IMPORTED_TARGET check)
 
 # Add a test that runs `script`, a path relative to the calling folder, as a module. Further arguments are passed on.
 # The test starts in the root of the tree, where Python finds the packages `tests` and `tools`.
@@ -39,6 +38,10 @@ folder_library(rf_testlib FILES ${TESTLIB_FILES} LINK rf_chaos_checkers rf_node)
 
 function(unit_test file)
   get_filename_component(name ${file} NAME_WE)
+  if(NOT CHECK_FOUND)
+    test_lacks(${name} "the library Check")
+    return()
+  endif()
   string(REGEX REPLACE ".*/tests/unit/(.*)/[^/]*$" "\\1" folder ${file})
   string(REPLACE / _ libraries rf_${folder})
   file(STRINGS ${file} includes REGEX "^#include \"(node/|redis/|config/|keyspace/[a-z_]+\\.h|tests/lib/)")
@@ -53,7 +56,7 @@ function(unit_test file)
     set(libraries rf_ring_membership) # Tests of the lower folders build configurations too.
   endif()
   if(name MATCHES "^test_(model|convergent)_replay$")
-    list(APPEND libraries PkgConfig::JANSSON)
+    list(APPEND libraries lib::JANSSON)
   endif()
   # test_place places 100,000 clusters, to which sanitizers would add half a minute.
   if(name STREQUAL "test_place" AND CMAKE_C_FLAGS MATCHES "-fsanitize")
@@ -192,13 +195,14 @@ foreach(path ${PATCHED_PATHS})
 endforeach()
 add_library(rf_mutant_files OBJECT ${MUTANT_FILES})
 target_compile_definitions(rf_mutant_files PRIVATE RINGFORT_MUTANTS)
+target_link_libraries(rf_mutant_files PRIVATE ${OUTSIDE_base})
 add_library(rf_mutants INTERFACE)
 target_sources(rf_mutants INTERFACE $<TARGET_OBJECTS:rf_mutant_files>)
 target_compile_definitions(rf_mutants INTERFACE RINGFORT_MUTANTS)
 target_link_libraries(rf_mutants INTERFACE rf_testlib)
 foreach(name test_txn_scenarios test_page_gc test_notify test_edit test_feature_level test_convergent_replay
              test_slow_commits test_commit_queue)
-  if(TEST ${name})
+  if(TARGET ${name})
     target_link_libraries(${name} PRIVATE rf_mutants)
     set_tests_properties(${name} PROPERTIES LABELS not_short) # The short suite compiles no file twice.
   endif()

@@ -30,7 +30,20 @@ function(install_configuration file)
   endif()
 endfunction()
 
-if(NOT IS_PACKAGE) # debian/postinst creates these files for the package.
+# Debian has its own places for completions and licenses, and debian/postinst creates the configuration.
+set(completion ${BUILD}/packaging/generated/ringfort.zsh)
+set(doc ${PREFIX}/share/doc/ringfort)
+if(IS_PACKAGE)
+  file(INSTALL ${completion} DESTINATION ${PREFIX}/share/zsh/vendor-completions RENAME _ringfort TYPE FILE)
+  file(INSTALL ${SOURCE}/debian/copyright DESTINATION ${doc})
+  foreach(package librocksdb-dev libsnappy-dev liblz4-dev libzstd-dev libbz2-dev zlib1g-dev libjemalloc-dev libxxhash-dev
+                  libmsgpack-dev libjs-chart.js)
+    string(REGEX REPLACE "^lib(js-)?|(1g)?-dev$" "" library ${package})
+    file(INSTALL /usr/share/doc/${package}/copyright DESTINATION ${doc}/licenses RENAME ${library} TYPE FILE OPTIONAL)
+  endforeach()
+else()
+  file(INSTALL ${completion} DESTINATION ${PREFIX}/share/zsh/site-functions RENAME _ringfort TYPE FILE)
+  file(INSTALL ${SOURCE}/../LICENSE DESTINATION ${doc})
   install_configuration(${BUILD}/packaging/generated/ringfort.conf)
   install_configuration(${SOURCE}/systemd/backup.conf FILE_PERMISSIONS OWNER_READ OWNER_WRITE)
 endif()
