@@ -136,7 +136,12 @@ class LabNode(ChaosNode):
         variables += self.disk.environment() if self.disk else []
         if not variables:
             return []
-        libraries = [sanitizer_library(self.binary), self.cluster.skew_library, self.cluster.disk_library]
+        libraries = [sanitizer_library(self.binary)]
+        for library in filter(None, (self.cluster.skew_library, self.cluster.disk_library)):
+            # LD_PRELOAD cannot name a path with a space or a colon, which that of the installation may have.
+            libraries.append(os.path.join(self.cluster.directory, os.path.basename(library)))
+            with contextlib.suppress(FileExistsError):
+                os.symlink(os.path.abspath(library), libraries[-1])
         return ["env", *variables, f"LD_PRELOAD={' '.join(filter(None, libraries))}"]
 
     def start(self, is_founding=False):

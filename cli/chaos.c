@@ -89,8 +89,8 @@ int chaos_main(int count, char **arguments)
     }
     if (!find_tests(program, launcher, checker)) {
         fprintf(stderr,
-                "ringfort chaos: the chaos tests are not installed beside %s; install the Debian "
-                "package, or run ./dev chaos in the source tree\n",
+                "ringfort chaos: the chaos tests are not installed beside %s; use the Debian "
+                "package or the whole portable archive, or run ./dev chaos in the source tree\n",
                 program);
         return STATUS_CANNOT_RUN;
     }

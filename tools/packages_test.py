@@ -9,7 +9,8 @@ import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 TOOLS = ("sh", "awk", "dirname", "cat", "cmp", "mkdir", "ninja", "cc", "c++", "pkg-config", "redis-cli", "pkill")
-ABSENT = {"no-command": "no-command", "no-header": "no/header.h", "no-module": "no-module.pc", "no-file": "/no/file"}
+ABSENT = ["no-command", "/no/file"]
+LEFT_TO_CMAKE = ["no/header.h", "no-module.pc", "/no/script.js"]
 
 
 def build(tree, packages):
@@ -37,9 +38,8 @@ with tempfile.TemporaryDirectory() as name:
     for _ in ("without dpkg", "with dpkg"):
         result = build(tree, real)
         assert result.returncode == 0 and "cmake --build" in result.stderr, result
-        result = build(
-            tree, real + "[run]\n" + "".join(f"{package} {probe} # a purpose\n" for package, probe in ABSENT.items())
-        )
-        named = dict(re.findall(r"^  (\S+) +\((\S+) was not found\)$", result.stderr, re.M))
+        lines = [f"debian-name {probe} # a purpose\n" for probe in ABSENT + LEFT_TO_CMAKE]
+        result = build(tree, real + "[run]\n" + "".join(lines))
+        named = re.findall(r"^  (.*)$", result.stderr, re.M)
         assert result.returncode == 1 and named == ABSENT and "cmake --build" not in result.stderr, result
         shutil.copy("/bin/true", tree / "bin/dpkg-query")

@@ -1,9 +1,10 @@
 """Builds the files of a release in build/dist, and verifies them: `./dev release`.
 
 Each package is installed in a bare root of its system and architecture, and must serve there. So must each image, as it is read
-back from the archive. SHA256SUMS is written only after that. Nothing is published.
+back from the archive, and each portable archive, in a root that has only glibc. SHA256SUMS is written only after that.
+Nothing is published.
 
-This needs root, a Debian mirror, and Linux 6.7 or later, where a user namespace can have emulators of its own.
+This needs root, a Debian mirror, micromamba, and Linux 6.7 or later, where a user namespace can have emulators of its own.
 """
 
 import argparse
@@ -20,11 +21,12 @@ import sys
 import tempfile
 
 from chaos.support.checks import check, check_equal
-from chaos.support.processes import run
+from chaos.support.processes import module_command, run
 from tests.packaging.images import Store
 from tests.packaging.machines import ROOT
 from tests.packaging.roots import KEPT, NATIVE, Builder, bare_debian, build_package
 from tests.support.cases import main
+from tools.portable import archive_name, build_in_root
 
 VERSION = "".join(
     re.search(
@@ -94,6 +96,17 @@ def make_package(suite, architecture):
         "the name of the package",
     )
     return pathlib.Path(shutil.copy(package, OUTPUT))
+
+
+def make_portable(architecture: str) -> pathlib.Path:
+    archive = build_in_root(architecture)
+    check_equal(archive.name, archive_name(VERSION, architecture), "the name of the portable archive")
+    return pathlib.Path(shutil.copy(archive, OUTPUT))
+
+
+def verify_portable(archive: pathlib.Path) -> None:
+    run(module_command("tests.packaging.portable", archive), 7200, cwd=ROOT)
+    say(f"ok {archive.name} serves with only glibc")
 
 
 def enter_emulation(architecture):
@@ -184,7 +197,10 @@ def body():
             for suite in SUITES
             for architecture in ARCHITECTURES
         }
+        portables = [make_portable(architecture) for architecture in ARCHITECTURES]
         enter_emulation(*ARCHITECTURES.keys() - {NATIVE})
+        for portable in portables:
+            verify_portable(portable)
         store = Store(scratch / "store")
         for (suite, architecture), package in packages.items():
             verify_package(store, package, suite, architecture)

@@ -6,6 +6,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -87,6 +88,26 @@ static bool load_authorities(SSL_CTX *context, struct file ca, char error[TLS_ER
             fail(error, ca.what, ca.path, "holds no certificate in PEM format"));
 }
 
+/* The portable archive has Debian's OpenSSL, whose directory of authorities other systems lack. A
+ * system may also have no authorities at all. */
+static void load_system_authorities(SSL_CTX *context)
+{
+    static const char *const BUNDLES[] = {
+        "/etc/ssl/certs/ca-certificates.crt", /* Arch and Gentoo */
+        "/etc/pki/tls/certs/ca-bundle.crt",   /* RHEL and Amazon Linux */
+        "/etc/ssl/ca-bundle.pem",             /* SUSE */
+    };
+    bool is_found = getenv(X509_get_default_cert_file_env()) != NULL ||
+                    getenv(X509_get_default_cert_dir_env()) != NULL ||
+                    access(X509_get_default_cert_dir(), F_OK) == 0;
+
+    (void)SSL_CTX_set_default_verify_paths(context);
+    for (size_t i = 0; i < ARRAY_COUNT(BUNDLES) && !is_found; i++) {
+        is_found = SSL_CTX_load_verify_file(context, BUNDLES[i]) == 1;
+    }
+    ERR_clear_error();
+}
+
 SSL_CTX *tls_context_new_client(const struct tls_client_options *options,
                                 char error[TLS_ERROR_SIZE])
 {
@@ -102,7 +123,7 @@ SSL_CTX *tls_context_new_client(const struct tls_client_options *options,
         if (ca.path != NULL) {
             is_ok = load_authorities(context, ca, error);
         } else {
-            (void)SSL_CTX_set_default_verify_paths(context); /* The system may have none. */
+            load_system_authorities(context);
         }
     }
     if (is_ok && options->trusts_own_cert && cert.path != NULL) {

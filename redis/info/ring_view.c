@@ -55,7 +55,7 @@ static char letter_of(const struct cluster_view *view, unsigned member)
 static char cell_of(const struct cluster_view *view, int right, int down)
 {
     const double turn = 2 * acos(-1);
-    int depth = RADIUS - (int)lround(hypot(right, down));
+    int depth = RADIUS - (int)lround(sqrt(right * right + down * down));
 
     if (depth < 0 || depth >= CONFIGURATION_REPLICAS_MAX) {
         return ' ';

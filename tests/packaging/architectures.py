@@ -1,4 +1,4 @@
-"""The checks of `./dev platform arm64` in which programs of two architectures meet."""
+"""The checks of `./dev platform arm64` in which programs of two architectures meet. The portable archive has them too."""
 
 import concurrent.futures
 import contextlib
@@ -62,27 +62,27 @@ def check_floats(nodes):
             )
 
 
-def mixed_cluster_serves(ours, theirs, checker, seed):
-    """Run the load and the checks of the chaos tests while the members change their architecture."""
+def mixed_cluster_serves(ours, theirs, checker, seed, replay):
+    """Run the load and the checks of the chaos tests while the members change their program."""
 
-    def change_architectures(chaos):
-        """Replace one program after another. After the first, each quorum without the stopped node has both architectures."""
+    def change_programs(chaos):
+        """Replace one program after another. After the first, each quorum without the stopped node has both programs."""
         chaos.calm()
         for index, program, stop in ((0, theirs, chaos.terminate), (1, theirs, chaos.kill), (0, ours, chaos.kill)):
             with chaos.phase(f"{chaos.name(index)} is down", chaos.others(index)):
                 stop(index)
             chaos.nodes[index].binary = program
-            chaos.calm(f"{chaos.name(index)} has changed its architecture")
+            chaos.calm(f"{chaos.name(index)} has changed its program")
 
     with Cluster(ours, 3, OPTIONS) as cluster:
         result = run_script(
-            Script("architectures", change_architectures, 3, ("kill",), None, 0),
+            Script("two-programs", change_programs, 3, ("kill",), None, 0),
             cluster,
             seed,
             PHASE_S,
             checker,
-            "amd64 and arm64",
-            f"./dev platform arm64 --only cluster --seed {seed}",
+            f"{ours} and {theirs}",
+            replay,
             calm_s=PHASE_S,
             collections=True,
             pace_s=PACE_S,

@@ -197,7 +197,13 @@ def emulated_steps(platform, given):
         ),
         "cluster": (
             "members of both architectures serve a checked load",
-            lambda: mixed_cluster_serves(ours, platform.ringfort, f"{build}/chaos/check_history", given.seed),
+            lambda: mixed_cluster_serves(
+                ours,
+                platform.ringfort,
+                f"{build}/chaos/check_history",
+                given.seed,
+                f"./dev platform arm64 --only cluster --seed {given.seed}",
+            ),
         ),
         "move": ("a store moves between the builds", lambda: store_moves_both_ways(platform, ours)),
         "to": ("a cluster and its backup move to arm64", lambda: all_types_move(ours, platform.ringfort)),

@@ -328,6 +328,23 @@ STEPS = [
         counts=CASES,
     ),
     Step(
+        "portable",
+        "The portable archive with only glibc 2.34, and in a cluster with the package",
+        "./dev package --portable --test",
+        4,
+        own_files=("packaging/portable/", "tools/portable.py", "tools/conda.py", "tests/packaging/portable.py"),
+        counts=CASES,
+    ),
+    Step(
+        "from-source",
+        "CMake alone, on a clone and with libraries outside /usr",
+        "/usr/bin/python3 -B -m tests.packaging.from_source",
+        2,
+        own_files=("CMakeLists.txt", "cmake/", "packaging/install.cmake", "tests/packaging/from_source.py"),
+        programs=("micromamba", "npm"),
+        counts=CASES,
+    ),
+    Step(
         "chart",
         "The Helm chart, with Kubernetes's API server and controllers",
         "./dev chart",
