@@ -127,7 +127,7 @@ class Jobs(Workload):
 
 COLD_KEYS = 10_000  # They are written once, so only replication keeps them alive.
 COLD_BYTES = 500
-ENTRY_SIZES = [1 << 20, 256 << 10, 64 << 10] + [2000] * 47  # The entries of one client.
+ENTRY_SIZES = [2 << 20, 256 << 10, 64 << 10] + [2000] * 47  # The entries of one client.
 ENTRY_TTL_S = 30 * 365 * 86400  # No `clock` step can make an entry expire.
 SHORT_TTL_MS = 2000
 
@@ -185,7 +185,7 @@ def judge(finding, key, problem, invoked=None):
 
 
 class Cache(Workload):
-    """Values of up to 1 MB with TTLs are overwritten and read, beside many that are only read."""
+    """Values of up to 2 MB with TTLs are overwritten and read, beside many that are only read."""
 
     def __init__(self, load, numbers):
         self.prefix = f"{load.prefix}cache:"

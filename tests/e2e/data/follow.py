@@ -569,7 +569,7 @@ def a_lost_write_is_taken_back_if_its_batch_was_not_acknowledged(source, _):
     """The value exceeds the capacity of the pipe, so the consumer waits before its acknowledgement."""
     read_changes(source[0], "--now", "blocked")
     restart_all(source, save)
-    write(source[0], ("SET", "brief", "x" * (1 << 20)))
+    write(source[0], ("SET", "brief", "x" * (2 << 20)))
     with subprocess.Popen(
         changes_command(source[0], "--once", "blocked"), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
     ) as process:

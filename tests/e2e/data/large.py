@@ -15,7 +15,7 @@ from chaos.support.waiting import wait_until
 from tests.support.cases import arguments, main, run_cases, run_steps
 
 LARGE = 256 * 1024  # large-value-bytes
-SEPARATE_MIN, SEPARATE_MAX = 64 * 1024, 1024 * 1024
+SEPARATE_MIN, SEPARATE_MAX = 64 * 1024, 4 * 1024 * 1024
 MAX = 8 * 1024 * 1024  # max-value-bytes, half of client-output-max-bytes
 PAGE = 32 * 1024
 MARK = b"gone-without-trace"

@@ -140,7 +140,7 @@ def every_type_returns_after_a_crash_of_all_nodes(cluster):
             ("ZADD", "zset", 1.5, "a"),
             ("XADD", "stream", "1-1", "a", "b"),
             ("XGROUP", "CREATE", "stream", "group", 0),
-            ("SET", "large", random.randbytes(1 << 20)),
+            ("SET", "large", random.randbytes(3 << 20)),
             ("SETBIT", "bitmap", 1 << 24, 1),
             ("RF.SET", "cart", "milk"),
             ("RF.SET", "cart", "eggs"),

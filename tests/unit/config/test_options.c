@@ -94,7 +94,7 @@ static const struct limits {
 static const struct limits SIZES[] = {
     {"large-value-bytes", "256kb", 4 << 10, 8 << 20},
     {"separate-value-min-bytes", "64kb", 1, 8 << 20},
-    {"separate-value-max-bytes", "1mb", 1, 8 << 20},
+    {"separate-value-max-bytes", "4mb", 1, 8 << 20},
     {"max-value-bytes", "64mb", 1024, 512ULL << 20},
     {"max-request-bytes", "128mb", 1024, 1ULL << 30},
     {"memory-bytes", "auto", 16 << 20, 1ULL << 44},

@@ -1,6 +1,6 @@
 /* tests/unit/node/test_cutoff.c - the commands of a client that has left end at its cut-off.
  *
- * Four nodes have links of 10 Mbit/s, so a value of 4 MB needs 3.2 seconds.
+ * Four nodes with default options have links of 10 Mbit/s, so a value of 4 MB needs 3.2 seconds.
  * The cut-off comes three seconds after a close. */
 #include "base/time_units.h"
 #include "keyspace/keyspace.h"

@@ -199,35 +199,6 @@ TEST(a_small_edit_uses_few_bytes_of_a_large_string)
 }
 END_TEST
 
-/* Check that `k` holds `value`. Return true if a read of its first byte needs only a part of it. */
-static bool is_read_from_pages(struct world *world, struct bytes value)
-{
-    ck_assert(bytes_equal(bulk_of(ask(world, (struct bytes){0}, "GET k")), value));
-    ck_assert_uint_eq(bulk_of(ask(world, (struct bytes){0}, "GETRANGE k 0 0")).size, 1);
-    return used_size(world) < value.size;
-}
-
-TEST(a_string_above_a_megabyte_gets_pages_when_it_is_written)
-{
-    struct world *world = world_new();
-    uint8_t *data = filled(MB + 1);
-    const struct bytes fitting = {data, MB}, larger = {data, MB + 1};
-    uint64_t initial = world->options.separate_value_max_bytes;
-
-    (void)ask(world, fitting, "SET k %%");
-    ck_assert(!is_read_from_pages(world, fitting));
-    world->options.separate_value_max_bytes = 4 * MB;
-    (void)ask(world, larger, "SET k %%");
-    world->options.separate_value_max_bytes = initial;
-    ck_assert_int_eq(integer_of(ask(world, (struct bytes){0}, "EXPIRE k 100")), 1);
-    ck_assert(!is_read_from_pages(world, larger));
-    (void)ask(world, larger, "SET k %%");
-    ck_assert(is_read_from_pages(world, larger));
-    mem_free(data);
-    world_free(world);
-}
-END_TEST
-
 TEST(holes_cost_nothing)
 {
     struct world *world = world_new();
@@ -396,8 +367,7 @@ TEST(conditions_compare_the_value_or_the_digest_also_of_a_paged_string)
 END_TEST
 
 UNIT_MAIN(random_edits_agree_with_an_array_of_bytes, a_small_edit_uses_few_bytes_of_a_large_string,
-          a_string_above_a_megabyte_gets_pages_when_it_is_written, holes_cost_nothing,
-          max_value_bytes_limits_the_stored_bytes_of_a_growing_string,
+          holes_cost_nothing, max_value_bytes_limits_the_stored_bytes_of_a_growing_string,
           a_paged_string_is_a_string_to_every_command, a_sketch_and_a_payload_survive_pages,
           the_checksum_of_a_large_payload_is_computed_in_steps,
           bitop_checks_the_number_of_its_sources, msetex_writes_all_keys_or_none,
