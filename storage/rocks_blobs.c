@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 enum { NUMBER_TEXT_SIZE = 32 };
@@ -97,28 +96,6 @@ char *rocks_blobs_configure(const struct rocks_db *db, uint64_t moved_count)
     rocksdb_set_options_cf(db->handle, db->families[STORAGE_DATA], ARRAY_COUNT(NAMES), NAMES,
                            (const char *[]){"true", cutoff}, &status);
     return status;
-}
-
-bool rocks_blobs_are_incomplete(const struct rocks_db *db)
-{
-    DIR *dir = opendir(db->directory);
-    uint64_t bytes = 0, number;
-
-    if (dir == NULL) {
-        return false;
-    }
-    for (const char *name = next_file(dir, &number); name != NULL; name = next_file(dir, &number)) {
-        struct stat status;
-        if (fstatat(dirfd(dir), name, &status, 0) == 0) {
-            bytes += (uint64_t)status.st_size;
-        } else if (errno != ENOENT) {
-            break;
-        }
-    }
-    bool is_listed = errno == 0;
-    closedir(dir);
-    /* A compaction may be deleting files, but nothing adds one, so RocksDB's sum is read last. */
-    return is_listed && bytes < rocks_property(db, STORAGE_DATA, "rocksdb.live-blob-file-size");
 }
 
 bool rocks_blobs_have_wrong_compression(const struct rocks_db *db)

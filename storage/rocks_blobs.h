@@ -43,9 +43,6 @@ MUST_CHECK enum err rocks_blobs_find(const struct rocks_db *db, struct rocks_blo
  * syncs its file of options. Return NULL, or RocksDB's status of a failure, which the caller frees.
  */
 MUST_CHECK char *rocks_blobs_configure(const struct rocks_db *db, uint64_t moved_count);
-/* Return true if a blob file is missing or truncated, which RocksDB checks only for table files.
- * Call this after opening the store, and before rocks_blobs_configure. */
-bool rocks_blobs_are_incomplete(const struct rocks_db *db);
 /* Return true if the header of a blob file, which has no checksum, names another compression than
  * the store uses. A batched read of that file fails an assertion of RocksDB 7.8, whereas a single
  * read reports the corruption. Files that cannot be read are ignored. */

@@ -66,6 +66,12 @@ bool rocks_log_next(struct rocks_log *log, struct bytes *head)
             log->is_torn = true;
             return false;
         }
+        if (log->whole != NULL) {
+            if (begins) {
+                buf_clear(log->whole);
+            }
+            buf_put(log->whole, data + at + HEADER_SIZE, length);
+        }
         size_t part = MIN(length, sizeof(log->head) - head_size);
         memcpy(log->head + head_size, data + at + HEADER_SIZE, part);
         head_size += part;

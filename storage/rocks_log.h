@@ -14,12 +14,13 @@ enum {
     ROCKS_LOG_HEAD_SIZE = 256,
 };
 
-/* A position in a file. Set `file` and `verifies`, and leave the other fields zero. */
+/* A position in a file. Set `file`, `verifies` and `whole`, and leave the other fields zero. */
 struct rocks_log {
     struct bytes file;
-    bool verifies; /* Checksums are verified, at about 100 MB per second. */
-    bool is_torn;  /* The bytes after `end` would make RocksDB report corruption. */
-    uint64_t end;  /* The offset after the last record that was returned. */
+    bool verifies;     /* Checksums are verified, at about 100 MB per second. */
+    struct buf *whole; /* If not NULL, it receives all of each record. */
+    bool is_torn;      /* The bytes after `end` would make RocksDB report corruption. */
+    uint64_t end;      /* The offset after the last record that was returned. */
     uint8_t head[ROCKS_LOG_HEAD_SIZE];
 };
 

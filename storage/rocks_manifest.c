@@ -43,6 +43,13 @@ static bool manifest_path(const char *directory, char *path, size_t path_size)
     return found;
 }
 
+bool rocks_manifest_read_file(const char *directory, struct buf *out)
+{
+    char path[PATH_MAX];
+
+    return manifest_path(directory, path, sizeof(path)) && file_read_all(path, out);
+}
+
 bool rocks_manifest_is_torn(const char *directory, char *path, size_t path_size, uint64_t *at)
 {
     struct buf data;

@@ -49,6 +49,9 @@ MUST_CHECK int rocks_manifest_set_mark(const char *directory, struct rocks_manif
 /* Return whether the valid records of the current MANIFEST end before the mark. Return false if
  * either file is missing or unreadable, or if the mark is damaged. */
 bool rocks_manifest_is_short(const char *directory);
+/* Append the bytes of the current MANIFEST to `out`. Return false if it is missing or unreadable.
+ */
+bool rocks_manifest_read_file(const char *directory, struct buf *out);
 /* Read the current MANIFEST. Return false if it is missing, unreadable or torn. */
 bool rocks_manifest_read(const char *directory, struct rocks_manifest_state *out);
 /* Return whether the current MANIFEST ends in a torn record. If so, `path` (of `path_size` bytes)

@@ -13,6 +13,7 @@
 
 #include "base/prng.h"
 #include "storage/rocks_db.h"
+#include "storage/rocks_files.h"
 #include "storage/rocks_property.h"
 #include "tests/lib/unit.h"
 
@@ -100,9 +101,19 @@ static int remove_one(const char *path, const struct stat *status, int type, str
     return remove(path);
 }
 
+/* Whatever has moved or deleted files, the MANIFEST must list exactly those that RocksDB uses. */
 static void close_store(void)
 {
+    uint64_t bytes = 0;
+
+    rocksdb_cancel_all_background_work(rocks_db_of(storage)->handle, 1 /* wait */);
+    for (size_t family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
+        bytes += rocks_count_bytes(storage, (enum storage_family)family);
+    }
     storage_close(storage);
+    struct rocks_files files = rocks_files_check(directory);
+    ck_assert_str_eq(files.lost, "");
+    ck_assert_uint_eq(files.bytes, bytes);
     ck_assert_int_eq(nftw(parent, remove_one, 4, FTW_DEPTH | FTW_PHYS), 0);
 }
 
