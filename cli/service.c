@@ -35,6 +35,10 @@ enum {
     RESTART_MAX_MS = 30000,
     STABLE_MS = 60000, /* A member that has run this long has not failed repeatedly. */
     FAILURES_MAX = 3,
+    /* A member sends four keep-alives within its timeout, and is killed a quarter of the timeout
+     * after it was aborted. A hung member is thus replaced within 25 s. */
+    KEEP_ALIVE_MS = 5000,
+    PAUSE_MS = 1000,      /* If a tick takes longer, the members may have been suspended as well. */
     PORTS_WAIT_MS = 2000, /* The members of a killed service close their ports within this time. */
     STOP_MS = 2 * SERVER_STOP_MS,
     REPORTS_MAX = 256, /* Reports that are read before the signals are checked again. */
@@ -44,9 +48,14 @@ enum {
 struct member {
     char name[64];
     bool has_left;
-    unsigned failures;                       /* Exits in a row, each soon after the start. */
-    uint64_t started_ms, start_ms, alive_ms; /* The last and next start; the last keep-alive. */
-    bool is_ready;
+    unsigned failures;             /* Exits in a row, each soon after the start. */
+    uint64_t started_ms, start_ms; /* The last and the next start. */
+    /* The remaining fields describe the latest process. */
+    bool has_reported;  /* Before that, it reads its options, which can take any time. */
+    uint64_t silent_ms; /* The time since its last report, without the pauses of the service. */
+    bool is_aborted;
+    bool is_ready, has_caught_up;
+    bool awaits_host; /* It has not been told yet that all members have caught up. */
     char status[SYSTEMD_STATUS_SIZE];
 };
 
@@ -56,11 +65,14 @@ struct service {
     struct supervisor supervisor;
     struct systemd systemd;
     int reports_fd;
-    char socket_variable[64]; /* NOTIFY_SOCKET=... for the members. */
+    char socket_variable[64];   /* NOTIFY_SOCKET=... for the members. */
+    char watchdog_variable[64]; /* WATCHDOG_USEC=... */
     char secret_variable[sizeof(SECRET_VARIABLE) + CREATE_SECRET_SIZE + 1];
     const char **arguments; /* The members' command line, which ends with `instance`. */
     char instance[32];
     uint64_t keep_alive_ms; /* When the next keep-alive is due. */
+    uint64_t watched_ms;    /* When the silence of the members was last counted. */
+    bool has_caught_up;     /* All members have once been caught up at the same time. */
     bool has_served;        /* Some member has been ready. */
     struct member members[HOST_MEMBERS_MAX];
 };
@@ -225,23 +237,29 @@ static void delay_start(struct member *member, uint64_t now_ms)
     member->start_ms = now_ms + MIN(delay_ms, (uint64_t)RESTART_MAX_MS);
 }
 
+/* Return the time between the keep-alives of a member. The unit's watchdog can only shorten it. */
+static uint64_t member_keep_alive_ms(void)
+{
+    uint64_t own_ms = systemd_keep_alive_ms();
+
+    return own_ms > 0 && own_ms < KEEP_ALIVE_MS ? own_ms : KEEP_ALIVE_MS;
+}
+
 static void start_member(struct service *service, unsigned index, uint64_t now_ms)
 {
     struct member *member = &service->members[index];
     const struct supervisor_command command = {
         .program = "/proc/self/exe", /* This version, even after an upgrade of the package. */
         .arguments = service->arguments,
-        .environment =
-            (const char *const[]){service->socket_variable, service->secret_variable,
-                                  "WATCHDOG_PID",
-                                  systemd_keep_alive_ms() > 0 ? NULL : "WATCHDOG_USEC", NULL},
+        .environment = (const char *const[]){service->socket_variable, service->secret_variable,
+                                             service->watchdog_variable, "WATCHDOG_PID", NULL},
         .orphan_signal = SIGKILL, /* A killed service ends at once, as a single node does. */
     };
 
     snprintf(service->instance, sizeof(service->instance), "--instance=%u/%u", index,
              service->options->instances);
     snprintf(member->status, sizeof(member->status), "starting");
-    member->started_ms = member->alive_ms = now_ms;
+    member->started_ms = now_ms;
     if (!supervisor_start(&service->supervisor, index, &command)) {
         delay_start(member, now_ms);
     }
@@ -256,7 +274,8 @@ static int on_exit_of(struct service *service, unsigned index, uint64_t now_ms)
     struct member *member = &service->members[index];
     int status = WIFEXITED(child->status) ? WEXITSTATUS(child->status) : -1;
 
-    member->is_ready = false;
+    member->is_ready = member->has_caught_up = member->awaits_host = false;
+    member->has_reported = member->is_aborted = false;
     if (status == SERVER_LEFT &&
         (service->options->rejoin_id[0] == '\0' ||
          departure_of_member(service->options, index) == DEPARTURE_FINAL)) {
@@ -284,7 +303,7 @@ static int on_exit_of(struct service *service, unsigned index, uint64_t now_ms)
     return RUNNING;
 }
 
-static void read_reports(struct service *service, uint64_t now_ms)
+static void read_reports(struct service *service)
 {
     struct systemd_message message;
 
@@ -292,10 +311,14 @@ static void read_reports(struct service *service, uint64_t now_ms)
         for (unsigned i = 0; i < service->supervisor.count; i++) {
             const struct supervisor_child *child = &service->supervisor.children[i];
             struct member *member = &service->members[i];
-            if (!child->is_running || child->pid != message.pid) {
+            if (!child->is_running || child->pid != message.pid || member->is_aborted) {
                 continue;
             }
-            member->alive_ms = now_ms;
+            member->has_reported = true;
+            member->silent_ms = 0;
+            if (message.has_caught_up) {
+                member->has_caught_up = member->awaits_host = true;
+            }
             if (message.status[0] != '\0') {
                 member->is_ready = message.is_ready;
                 service->has_served |= message.is_ready;
@@ -305,27 +328,62 @@ static void read_reports(struct service *service, uint64_t now_ms)
     }
 }
 
-/* Start the members that are due, and abort those whose event loop hangs, as systemd would. */
+/* Abort a member whose event loop hangs, as systemd would, and kill it if that does not end it. */
+static void count_silence(struct service *service, unsigned index, uint64_t elapsed_ms)
+{
+    struct member *member = &service->members[index];
+    pid_t pid = service->supervisor.children[index].pid;
+    uint64_t interval_ms = member_keep_alive_ms();
+
+    member->silent_ms += elapsed_ms;
+    if (member->is_aborted && member->silent_ms > interval_ms) {
+        kill(pid, SIGKILL);
+    } else if (member->silent_ms > SYSTEMD_KEEP_ALIVES * interval_ms) {
+        log_line(&service->log, LOG_ERROR, "%s hangs, and is aborted", member->name);
+        kill(pid, SIGABRT);
+        kill(pid, SIGCONT);
+        member->is_aborted = true;
+        member->silent_ms = 0;
+    }
+}
+
+/* Start the members that are due, and end those that hang. */
 static void keep_running(struct service *service, uint64_t now_ms)
 {
     uint64_t interval_ms = systemd_keep_alive_ms();
+    uint64_t elapsed_ms = MIN(now_ms - service->watched_ms, (uint64_t)PAUSE_MS);
 
+    service->watched_ms = now_ms;
     for (unsigned i = 0; i < service->supervisor.count; i++) {
         const struct supervisor_child *child = &service->supervisor.children[i];
-        struct member *member = &service->members[i];
+        const struct member *member = &service->members[i];
         if (!child->is_running && !member->has_left && now_ms >= member->start_ms) {
             start_member(service, i, now_ms);
-        } else if (child->is_running && interval_ms > 0 &&
-                   now_ms - member->alive_ms > SYSTEMD_KEEP_ALIVES * interval_ms) {
-            log_line(&service->log, LOG_ERROR, "%s hangs, and is aborted", member->name);
-            kill(child->pid, SIGABRT);
-            kill(child->pid, SIGCONT);
-            member->alive_ms = now_ms;
+        } else if (member->has_reported) {
+            count_silence(service, i, elapsed_ms);
         }
     }
     if (interval_ms > 0 && now_ms >= service->keep_alive_ms) {
         service->keep_alive_ms = now_ms + interval_ms;
         systemd_keep_alive();
+    }
+}
+
+/* Answer the members that have caught up, once all have. A later failure of one member does not
+ * take the others out of a load balancer. */
+static void announce_catching_up(struct service *service)
+{
+    for (unsigned i = 0; i < service->supervisor.count && !service->has_caught_up; i++) {
+        if (!service->members[i].has_left && !service->members[i].has_caught_up) {
+            return;
+        }
+    }
+    service->has_caught_up = true;
+    for (unsigned i = 0; i < service->supervisor.count; i++) {
+        if (service->members[i].awaits_host) {
+            service->members[i].awaits_host = false;
+            kill(service->supervisor.children[i].pid, SYSTEMD_HOST_CAUGHT_UP);
+        }
     }
 }
 
@@ -382,11 +440,12 @@ static int watch(struct service *service)
         if (number == SIGHUP) {
             supervisor_signal(&service->supervisor, SIGHUP);
         }
-        read_reports(service, now_ms);
+        read_reports(service);
         for (int i; status == RUNNING && (i = supervisor_reap(&service->supervisor)) >= 0;) {
             status = on_exit_of(service, (unsigned)i, now_ms);
         }
         if (status == RUNNING) {
+            announce_catching_up(service);
             status = review(service);
         }
         log_tick(&service->log, false /* all */);
@@ -434,6 +493,9 @@ int service_run(const struct options *options, const char *subcommand, int count
         service->secret_variable[strlen(SECRET_VARIABLE)] = '=';
         create_secret_text(service->secret_variable + sizeof(SECRET_VARIABLE));
     }
+    snprintf(service->watchdog_variable, sizeof(service->watchdog_variable),
+             "WATCHDOG_USEC=%llu000",
+             (unsigned long long)(SYSTEMD_KEEP_ALIVES * member_keep_alive_ms()));
     log_init(&service->log, options);
     umask(077);
     signal(SIGHUP, SIG_IGN);

@@ -3,8 +3,10 @@
  * The service process starts each member with its own command line plus `--instance INDEX/COUNT`,
  * from which the member derives its options (config/instances.h). It acts as the service manager of
  * the members: it receives their readiness and keep-alives, and reports the sum to systemd.
- * If the host has a password but no secret-file, the service draws a secret at each start, and
- * passes it to the members in their environment. No other host can then be a member.
+ * Its watchdog for the members runs without systemd too. It also tells them when all have caught
+ * up, before which none of them passes /readyz. If the host has a password but no secret-file, the
+ * service draws a secret at each start, and passes it to the members in their environment. No other
+ * host can then be a member.
  *
  *     How a member ends              What the service does
  *     it has left, or was removed    continues without it, and exits with 0 after the last one

@@ -11,6 +11,8 @@
 #include <time.h>
 #include <unistd.h>
 
+static const char CAUGHT_UP[] = "X_CAUGHT_UP=1\n";
+
 /* Return whether the datagram was sent. */
 static bool send_message(const char *message)
 {
@@ -58,6 +60,11 @@ void systemd_report_starting(const char *step)
 
     (void)snprintf(message, sizeof(message), "STATUS=starting: %s\n", step);
     (void)send_message(message);
+}
+
+void systemd_report_caught_up(void)
+{
+    (void)send_message(CAUGHT_UP);
 }
 
 void systemd_report_stopping(void)
@@ -165,8 +172,9 @@ bool systemd_receive(int fd, struct systemd_message *out)
     const char *status = strstr(text, STATUS);
     status = status == NULL ? "" : status + strlen(STATUS);
     status += strncmp(status, NOT_READY, strlen(NOT_READY)) == 0 ? strlen(NOT_READY) : 0;
-    *out =
-        (struct systemd_message){.pid = sender.pid, .is_ready = strncmp(text, "READY=1", 7) == 0};
+    *out = (struct systemd_message){.pid = sender.pid,
+                                    .is_ready = strncmp(text, "READY=1", 7) == 0,
+                                    .has_caught_up = strcmp(text, CAUGHT_UP) == 0};
     (void)snprintf(out->status, sizeof(out->status), "%.*s", (int)strcspn(status, "\n"), status);
     return true;
 }

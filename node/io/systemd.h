@@ -6,25 +6,30 @@
  *
  * With WatchdogSec, systemd restarts a node whose keep-alives stop. The event loop sends them, so
  * they prove that it runs. Opening or closing the store and joining a cluster can block for any
- * time, so a thread sends them during those steps. */
+ * time, so a thread sends them during those steps.
+ *
+ * The service of several instances (cli/service.h) takes the place of systemd for its members. */
 #pragma once
 
 #include "base/bytes.h"
 
 #include <pthread.h>
 #include <semaphore.h>
+#include <signal.h>
 #include <sys/types.h>
 
 enum {
     SYSTEMD_STATUS_SIZE = 160,
     SYSTEMD_KEEP_ALIVES = 4, /* Within the watchdog's timeout. */
+    /* The answer to systemd_report_caught_up. A process without a handler ignores this signal. */
+    SYSTEMD_HOST_CAUGHT_UP = SIGURG,
 };
 
 /* A report that a child process has sent. */
 struct systemd_message {
     pid_t pid;
-    bool is_ready;
-    char status[SYSTEMD_STATUS_SIZE]; /* Empty in a keep-alive. */
+    bool is_ready, has_caught_up;
+    char status[SYSTEMD_STATUS_SIZE]; /* Empty if the report has none. */
 };
 
 /* The last report that was delivered. Zero is the initial state. */
@@ -46,6 +51,9 @@ bool systemd_is_listening(void);
 void systemd_report(struct systemd *systemd, bool is_ready, struct bytes status);
 /* Report a step of the startup that can take long, such as "opening the store". */
 void systemd_report_starting(const char *step);
+/* Tell the service of several instances that this member has caught up. It answers with the signal
+ * SYSTEMD_HOST_CAUGHT_UP once all members have. Repeat the report until then. */
+void systemd_report_caught_up(void);
 /* Report that the process is about to exit. Not for a restart within the process, which systemd
  * would end with SIGKILL after its stop timeout. */
 void systemd_report_stopping(void);

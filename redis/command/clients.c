@@ -562,7 +562,7 @@ bool clients_accept_traffic(struct clients *clients, struct now now)
     /* The instances of a host share a disk, and their common port must still answer the checks. */
     bool passes_on = view->ready && (view->members[view->self].is_withdrawn ||
                                      view->members[view->self].stops_soon);
-    bool accepts = passes_on || alerts_why_no_traffic(clients) == NULL;
+    bool accepts = passes_on || alerts_why_no_own_traffic(clients) == NULL;
     arena_reset(&clients->arena);
     return accepts;
 }

@@ -51,6 +51,7 @@ struct shell_stats {
     uint64_t slice_us_max; /* Longest time for which the event loop served no connection. */
     uint64_t disk_wait_ms; /* How long an operation on the disk takes; see disk_watch(). */
     bool store_is_behind;  /* See rocks_is_behind. It is newer than `storage`. */
+    bool is_host_starting; /* The instances of this host have not all caught up yet. */
     uint64_t traces_written, traces_dropped; /* Lines of the trace file. */
     struct duration_histogram fsyncs; /* The durations of the syncs of the write-ahead log. */
     struct duration_histogram steps;  /* The durations of the steps of the event loop. */

@@ -893,13 +893,30 @@ static const char *why_no_traffic(struct clients *clients, uint16_t databases, b
                         __builtin_ctz(view->writable_databases));
 }
 
-const char *alerts_why_no_traffic(struct clients *clients)
+/* Return `problem`, or else why the node's host is not ready. A rolling update asks one member of a
+ * host, and must not stop the next host while another member is still down. */
+static const char *or_host_is_starting(struct clients *clients, const char *problem)
+{
+    if (problem == NULL && clients->io.shell_stats(clients->io.context)->is_host_starting) {
+        return "not all members of this host have caught up since its start";
+    }
+    return problem;
+}
+
+const char *alerts_why_no_own_traffic(struct clients *clients)
 {
     return why_no_traffic(clients, UINT16_MAX, clients_view(clients)->is_regional);
 }
 
+const char *alerts_why_no_traffic(struct clients *clients)
+{
+    return or_host_is_starting(clients, alerts_why_no_own_traffic(clients));
+}
+
 const char *alerts_why_no_traffic_in(struct clients *clients, unsigned database)
 {
-    return why_no_traffic(clients, (uint16_t)(1U << database),
-                          options_database_regional(clients->options, database));
+    bool is_regional = options_database_regional(clients->options, database);
+
+    return or_host_is_starting(clients,
+                               why_no_traffic(clients, (uint16_t)(1U << database), is_regional));
 }

@@ -73,6 +73,8 @@ const char *alerts_why_not_ready(struct clients *clients);
  * announced a stop, has caught up once since its start, and reaches a quorum of some partition, or
  * can write to all databases without one. The failure of other members does not change that, or a
  * load balancer would drop all survivors. Otherwise return the reason, as above. */
+const char *alerts_why_no_own_traffic(struct clients *clients);
+/* As alerts_why_no_own_traffic, but all instances of the host must also have caught up once. */
 const char *alerts_why_no_traffic(struct clients *clients);
 /* As alerts_why_no_traffic, for the clients of one database. */
 const char *alerts_why_no_traffic_in(struct clients *clients, unsigned database);
