@@ -137,7 +137,6 @@ struct options {
     bool has_tls_auth_clients; /* tls-auth-clients was set, and is not merely the default. */
     uint8_t secret[OPTIONS_SECRET_MAX], accept_secret[OPTIONS_SECRET_MAX];
     size_t secret_size, accept_secret_size; /* 0 if there is no such secret. */
-    char users[16 * 1024];                  /* The content of users-file. */
     enum default_user {
         DEFAULT_USER_AS_REQUIREPASS, /* users_file does not define the default user. */
         DEFAULT_USER_OPEN,           /* users_file defines it without a password. */

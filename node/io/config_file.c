@@ -137,6 +137,34 @@ static bool is_quote(char c)
     return c == '"' || c == '\'';
 }
 
+/* Return the size of the space at `text` that is not one of ASCII, or 0. A word processor or a web
+ * page leaves such a space, and an editor shows it as an ordinary one or not at all. */
+static size_t unusual_space_size(const char *text)
+{
+    static const char *const SPACES[] = {"\u00a0", "\u202f", "\u205f",
+                                         "\u2060", "\u3000", "\ufeff"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(SPACES); i++) {
+        if (strncmp(text, SPACES[i], strlen(SPACES[i])) == 0) {
+            return strlen(SPACES[i]);
+        }
+    }
+    bool is_space = strncmp(text, "\xe2\x80", 2) == 0 && (uint8_t)text[2] >> 4 == 8; /* U+2000-F. */
+    return is_space ? 3 : 0;
+}
+
+/* Return whether an ordinary space in the place of an unusual one would not belong to the value. */
+static bool has_doubtful_space(const char *text)
+{
+    for (const char *at = text; *at != '\0'; at++) {
+        size_t size = unusual_space_size(at);
+        if (size > 0 && (at == text || at[size] == '\0' || at[size] == '#' || at[size] == ';')) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Remove the quotes around `*value`. Return why its meaning is in doubt, or NULL. */
 static const char *unquote(char **value)
 {
@@ -149,10 +177,15 @@ static const char *unquote(char **value)
     if (strncmp(text, "\xe2\x80", 2) == 0 && (uint8_t)text[2] >> 3 == 0x98 >> 3) { /* U+2018-F. */
         return "the value begins with a typographic quote; use ' or \"";
     }
+    bool is_quoted = size > 1 && is_quote(text[0]) && text[size - 1] == text[0];
+    if (!is_quoted && has_doubtful_space(text)) {
+        return "the value begins or ends with a no-break or other unusual space; delete it, or put "
+               "it within quotes";
+    }
     if (!is_quote(text[0])) {
         return NULL;
     }
-    if (size == 1 || text[size - 1] != text[0]) {
+    if (!is_quoted) {
         return "the value begins with a quote, but does not end with it; put all of it in quotes";
     }
     if (text[0] == '"' && strchr(text, '\\') != NULL) {

@@ -61,6 +61,7 @@ struct fake_pending {
 struct fake {
     struct clients *clients;
     struct options options;
+    struct bytes users_file; /* Its content, for fake_start. */
     struct budget budget;
     struct cluster_view view;
     struct view_member members[FAKE_MEMBERS];
@@ -907,7 +908,7 @@ static inline void fake_start(struct fake *fake)
         .delivered_ns = &fake->now.ns,
     };
     fake->budget.limit = &fake->options.clients_max_bytes;
-    fake->clients = clients_new(&fake->options, bytes_of(fake->options.users), &io, fake->now, 42);
+    fake->clients = clients_new(&fake->options, fake->users_file, &io, fake->now, 42);
 }
 
 static inline void fake_free(struct fake *fake)

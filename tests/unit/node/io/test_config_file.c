@@ -95,6 +95,15 @@ TEST(a_later_line_overrides_an_earlier_one)
     released();
 }
 
+TEST(a_no_break_space_is_kept_within_a_value_or_its_quotes)
+{
+    given();
+    ck_assert_str_eq(read_text("requirepass = a\u00a0z\u00e0\ndata-dir = '\u00a0#\u00a0'"), "");
+    ck_assert_str_eq(options.requirepass, "a\u00a0z\u00e0");
+    ck_assert_str_eq(options.data_dir, "\u00a0#\u00a0");
+    released();
+}
+
 TEST(an_indented_line_continues_the_value)
 {
     given();
@@ -138,6 +147,11 @@ TEST(a_long_line_is_read_whole)
 #define PASSWORD_OR_COMMENT                                                                        \
     "' #' or ' ;' may begin a comment or belong to the password; put the password in quotes"
 
+#define DOUBTFUL_SPACE                                                                             \
+    "ringfort.conf:1: the value begins or ends with a no-break or other unusual space; delete "    \
+    "it, "                                                                                         \
+    "or put it within quotes"
+
 static const struct blame {
     const char *text, *error;
 } BLAMES[] = {
@@ -170,6 +184,11 @@ static const struct blame {
      "ringfort.conf:1: the value begins with a typographic quote; use ' or \""},
     {"# \xe4\r\nrequirepass = \xe4\r\n",
      "ringfort.conf:2: the text is not UTF-8; save the file as UTF-8"},
+    {"requirepass =\u00a0x\n", DOUBTFUL_SPACE},
+    {"requirepass = \u202f'x'\n", DOUBTFUL_SPACE},
+    {"requirepass = 'x'\u3000\n", DOUBTFUL_SPACE},
+    {"requirepass = x\u200b \n", DOUBTFUL_SPACE},
+    {"requirepass = x\u00a0# comment\n", DOUBTFUL_SPACE},
     {"r = 1 2\n", "ringfort.conf:1: r must be a number from 1 to 9, not '1 2'"},
     {"r = True\n", "ringfort.conf:1: r must be a number from 1 to 9, not 'True'"},
     {"notify-keyspace-events = EX\n",
@@ -504,10 +523,10 @@ UNIT_MAIN(the_environment_overrides_the_file_but_not_the_command_line,
           a_password_file_is_read_whole_through_a_link_or_refused,
           an_error_in_the_users_file_shows_no_password, a_later_line_overrides_an_earlier_one,
           an_indented_line_continues_the_value, a_long_line_is_read_whole, an_error_names_the_line,
-          a_nul_byte_is_refused, a_file_has_at_most_four_megabytes,
-          a_file_as_people_type_it_equals_the_clean_one, a_variable_may_end_with_a_newline,
-          a_users_file_may_have_thousands_of_users, a_missing_file_is_named,
-          the_command_line_overrides_the_file_in_any_order,
+          a_no_break_space_is_kept_within_a_value_or_its_quotes, a_nul_byte_is_refused,
+          a_file_has_at_most_four_megabytes, a_file_as_people_type_it_equals_the_clean_one,
+          a_variable_may_end_with_a_newline, a_users_file_may_have_thousands_of_users,
+          a_missing_file_is_named, the_command_line_overrides_the_file_in_any_order,
           a_bad_command_line_is_refused_with_a_message, a_secret_that_others_can_read_is_refused,
           a_public_listener_requires_a_password_for_the_default_user,
           a_users_file_is_read_or_its_bad_line_is_named, a_missing_secret_is_named,

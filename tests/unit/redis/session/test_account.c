@@ -8,7 +8,7 @@ static struct fake *node_with_app(void)
 {
     struct fake *fake = fake_new(1);
 
-    strcpy(fake->options.users, "user app on >p ~* +@all\nuser a,b=\xff on >p ~* +@all\n");
+    fake->users_file = bytes_of("user app on >p ~* +@all\nuser a,b=\xff on >p ~* +@all\n");
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);

@@ -12,7 +12,7 @@ enum { TURN_GETS = 25, PAUSE_NS = 400000 }; /* On the default settings. */
 
 static void add_users(struct fake *fake)
 {
-    strcpy(fake->options.users, "user light on >p ~* +@all\nuser heavy on >p ~* +@all\n");
+    fake->users_file = bytes_of("user light on >p ~* +@all\nuser heavy on >p ~* +@all\n");
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     for (uint64_t client = LIGHT; client < HEAVY_END; client++) {

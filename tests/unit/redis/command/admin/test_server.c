@@ -606,7 +606,7 @@ TEST(the_catalog_has_no_password_and_overrides_the_configuration)
 {
     struct fake *fake = fake_new(1);
     snprintf(fake->options.requirepass, sizeof(fake->options.requirepass), "secret");
-    snprintf(fake->options.users, sizeof(fake->options.users), "user a on >p +get\nuser b on >p");
+    fake->users_file = bytes_of("user a on >p +get\nuser b on >p");
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     expect_of(fake, 1, "AUTH secret", "+OK\r\n");
