@@ -2,6 +2,7 @@
 
 #include "base/hex.h"
 #include "redis/acl/acl.h"
+#include "redis/acl/categories.h"
 #include "redis/acl/selector.h"
 #include "redis/resp/redis_names.h"
 
@@ -12,16 +13,15 @@
  * more commands correctly than incorrectly, fewest mistakes first. The remaining commands are
  * listed individually. */
 
-/* Count the allowed and denied commands of a category. Ringfort's own commands are excluded so
+/* Count the allowed and denied commands of each category. Ringfort's own commands are excluded so
  * that the description equals that of Redis. */
-static void count_category(const struct acl_selector *selector, unsigned category, unsigned *on,
-                           unsigned *off)
+static void count_categories(const struct acl_selector *selector, unsigned on[ACL_CATEGORIES],
+                             unsigned off[ACL_CATEGORIES])
 {
-    *on = *off = 0;
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
-        if (acl_command_in_category(selector->table, i, category)) {
-            *on += acl_selector_has_command(selector, i);
-            *off += !acl_selector_has_command(selector, i);
+        unsigned *counts = acl_selector_has_command(selector, i) ? on : off;
+        for (uint32_t rest = ACL_REDIS_CATEGORIES[i]; rest != 0; rest &= rest - 1) {
+            counts[__builtin_ctz(rest)]++;
         }
     }
 }
@@ -32,13 +32,13 @@ static int best_category(const struct acl_selector *left, uint32_t used, bool ad
 {
     unsigned least = UINT_MAX;
     unsigned most = 0;
+    unsigned on[ACL_CATEGORIES] = {0}, off[ACL_CATEGORIES] = {0};
     int best = -1;
 
+    count_categories(left, on, off);
     for (unsigned i = 0; i < ACL_CATEGORIES; i++) {
-        unsigned on, off;
-        count_category(left, i, &on, &off);
-        unsigned wrong = adds ? off : on;
-        unsigned right = adds ? on : off;
+        unsigned wrong = adds ? off[i] : on[i];
+        unsigned right = adds ? on[i] : off[i];
         if ((used >> i & 1) == 0 && right > wrong &&
             (wrong < least || (wrong == least && right > most))) {
             best = (int)i;

@@ -60,9 +60,12 @@ const char *acl_command_name(const struct command_table *table, unsigned id)
 
 bool acl_command_in_category(const struct command_table *table, unsigned id, unsigned category)
 {
-    return id < REDIS_COMMANDS_COUNT ? (ACL_REDIS_CATEGORIES[id] >> category & 1) != 0
-                                     : command_has_word(table->rows[id - REDIS_COMMANDS_COUNT].acl,
-                                                        bytes_of(ACL_CATEGORY_NAMES[category]));
+    if (id < REDIS_COMMANDS_COUNT) {
+        return (ACL_REDIS_CATEGORIES[id] >> category & 1) != 0;
+    }
+    const char *list = table->rows[id - REDIS_COMMANDS_COUNT].acl;
+    const char *name = ACL_CATEGORY_NAMES[category];
+    return strstr(list, name) != NULL && command_has_word(list, bytes_of(name));
 }
 
 bool acl_command_is_with(const struct command_table *table, unsigned id)
@@ -103,9 +106,11 @@ unsigned acl_list_categories(const struct command_table *table,
 
 static bool is_subcommand_of(const char *name, const char *container)
 {
-    size_t size = strlen(container);
-
-    return strncmp(name, container, size) == 0 && name[size] == '|';
+    /* A rule with a category compares thousands of names, most of which differ at once. */
+    for (; *container != '\0' && *name == *container; container++) {
+        name++;
+    }
+    return *container == '\0' && *name == '|';
 }
 
 /* Return the id of a command such as "config|get", ignoring case, or -1. */
@@ -219,7 +224,7 @@ static void set_subcommands(struct acl_selector *selector, unsigned id, bool all
          next++) {
         set_bit(selector, next, allow);
     }
-    if (id < REDIS_COMMANDS_COUNT && next == id + 1) {
+    if (id < REDIS_COMMANDS_COUNT ? next == id + 1 : strchr(name, '|') != NULL) {
         return; /* The command has no subcommands. */
     }
     for (unsigned i = 0; i < selector->table->count; i++) {
