@@ -93,6 +93,7 @@ class Release:
 
     def uninstall(self):
         self.api.run("helm", "uninstall", self.name)
+        # This saves time with the stand-in. A real kubelet lets a running preStop hook use the first grace period.
         self.api.run(
             "kubectl",
             "delete",
@@ -319,6 +320,22 @@ def config_may_be_empty(release):
     release.api.run(
         "helm", "template", "ringfort", CHART, "--set=config=null,backup.location=s3://a,networkPolicy.enabled=true"
     )
+
+
+def words_that_yaml_takes_for_booleans_keep_their_meaning(release):
+    values = release.kubelet.scratch / "words.yaml"
+    values.write_text(
+        "{networkPolicy: {enabled: true},"
+        " config: {n: 5, replica-listen: off, sentinel-listen: '0.0.0.0:26379', sloppy-quorum: on, latency-tracking: off}}"
+    )
+    others = ["--replica-listen=off", "--sentinel-listen=0.0.0.0:26379", "--sloppy-quorum=yes"]
+    for flags, n in (([], 5), (["--set=config.n=1"], 1)):
+        text = release.api.run("helm", "template", "ringfort", CHART, "--values", values, *flags)
+        kinds = {each["kind"]: each for each in yaml.safe_load_all(text) if each}
+        (container,) = kinds["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+        check_equal(container["args"], ["server", "--latency-tracking=no", f"--n={n}", *others], "the options")
+        ports = {port["port"] for rule in kinds["NetworkPolicy"]["spec"]["ingress"] for port in rule["ports"]}
+        check_equal(ports & {26379, 27379}, {26379}, "the open ports for Sentinel and replicas")
 
 
 def thirty_pods_with_every_feature_pass_the_api_server(release):
@@ -817,6 +834,7 @@ GROUPS = {
     "values": [
         bad_values_are_refused_with_their_names,
         config_may_be_empty,
+        words_that_yaml_takes_for_booleans_keep_their_meaning,
         thirty_pods_with_every_feature_pass_the_api_server,
         network_policy_admits_only_those_who_need_a_port,
     ],

@@ -21,6 +21,21 @@
 {{ .Values.backup.existingSecret | default (printf "%s-backup" (include "ringfort.name" .)) }}
 {{- end }}
 
+{{/* The options of `config` as JSON, with each value as text. Helm reads YAML 1.1, in which the unquoted words n, no and off are all false. */}}
+{{- define "ringfort.config" -}}
+{{- $options := dict }}
+{{- range $key, $value := .Values.config }}
+  {{- if kindIs "bool" $value }}
+    {{- $value = $value | ternary "yes" (hasSuffix "-listen" $key | ternary "off" "no") }}
+  {{- else if kindIs "float64" $value }}
+    {{- $value = int64 $value }}
+  {{- end }}
+  {{- /* The keys come in alphabetical order, so `--set config.n` overrides the n of a file. */}}
+  {{- $_ := set $options (eq $key "false" | ternary "n" $key) (toString $value) }}
+{{- end }}
+{{- toJson $options }}
+{{- end }}
+
 {{/* The permissions that `ringfort backup` needs. */}}
 {{- define "ringfort.backupRules" -}}
 +rf.snapshot +rf.users +acl|list +rf.config|list +info

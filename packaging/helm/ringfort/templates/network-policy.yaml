@@ -2,8 +2,9 @@
 {{- if $policy.enabled }}
 {{- $more := sub .Values.instances 1 }}
 {{- $clientPorts := list (dict "port" 6379 "endPort" (eq $more 0 | ternary 6379 (add 6380 $more))) (dict "port" 7379 "endPort" (add 7379 $more)) }}
-{{- $replicaListen := get (.Values.config | default dict) "replica-listen" | default "auto" | toString }}
-{{- with regexFind "[0-9]+$" (get (.Values.config | default dict) "sentinel-listen" | toString) }}
+{{- $config := include "ringfort.config" . | fromJson }}
+{{- $replicaListen := get $config "replica-listen" | default "auto" }}
+{{- with regexFind "[0-9]+$" (get $config "sentinel-listen") }}
   {{- $clientPorts = append $clientPorts (dict "port" (atoi .) "endPort" (add (atoi .) $more)) }}
   {{- if eq $replicaListen "auto" }}
     {{- $replicaListen = printf ":%d" (add (atoi .) 1000) }}

@@ -51,12 +51,7 @@ spec:
           {{- include "ringfort.container" . | nindent 10 }}
           args:
             - server
-            {{- range $key, $value := .Values.config }}
-            {{- if kindIs "bool" $value }}
-              {{- $value = ternary "yes" "no" $value }}
-            {{- else if kindIs "float64" $value }}
-              {{- $value = int64 $value }}
-            {{- end }}
+            {{- range $key, $value := include "ringfort.config" . | fromJson }}
             - {{ printf "--%s=%v" $key $value | quote }}
             {{- end }}
           env:
@@ -119,7 +114,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
             terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 30 }} # A node that hangs must not wait for preStop.
-          # A new pod passes once it has caught up, which paces an update. It then stays in the Service when other pods fail.
+          # A new pod passes once all its members have caught up, which paces an update. It then stays in the Service when other pods fail.
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
