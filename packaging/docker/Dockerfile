@@ -22,6 +22,8 @@ RUN groupadd --gid 10001 ringfort \
  && apt-get clean \
  && rm -rf /tmp/ringfort_*.deb /var/lib/apt/lists/*
 USER 10001:10001
+# Subcommands such as bug-report write to the working directory. The volume is writable even if the root is read-only.
+WORKDIR /var/lib/ringfort
 VOLUME /var/lib/ringfort
 EXPOSE 6379 7379 8379 8379/udp 9379
 ENTRYPOINT ["ringfort"]

@@ -19,9 +19,9 @@ from chaos.nodes import FREEZERS
 from chaos.support.checks import check, check_equal
 from chaos.support.processes import run
 from chaos.support.waiting import wait_until
-from tests.packaging import containers
+from tests.packaging import containers, podman
 from tests.packaging.guide import guide_completed
-from tests.packaging.images import build_image
+from tests.packaging.images import Store, build_image
 from tests.packaging.machines import SYSTEM_PATH, Machine
 from tests.packaging.roots import Root, bare_debian
 from tests.support.cases import main, run_steps
@@ -179,6 +179,29 @@ def deployment_guide_works_with_apt_and_systemd(roots):
         check_unit(machines[0])
 
 
+def node_without_its_peers_holds_back_no_boot(roots):
+    image = roots.installed.child(roots.directory / "lonely")
+    image.run(
+        """
+        printf '%s\\n' 'node-name = n1' 'initial-members = n1@127.0.0.1:8379,n2@127.0.0.1:8380,n3@127.0.0.1:8381' \\
+            >>/etc/ringfort/ringfort.conf
+        systemctl enable ringfort
+        """
+    )
+    with control_group() as group, contextlib.closing(Lab(1)) as lab:
+        machine = boot_systemd(image, group, lab.spaces[0], roots.directory / "boot")  # It awaits multi-user.target.
+
+        def show(name):
+            return run(machine.command("systemctl", "show", "--value", "--property", name, "ringfort")).strip()
+
+        try:
+            machine.wait(lambda: "waiting for members" in show("StatusText"), "the node waits for its peers")
+            check_equal(show("ActiveState"), "activating", "the state of the unit")
+            check("shutdown.target" in show("Conflicts").split(), "a shutdown stops the node")
+        finally:
+            machine.power_off()
+
+
 def check_backup_unit(machine):
     def shell(script):
         return run(machine.command("sh", "-ec", script), 300).strip()
@@ -242,12 +265,20 @@ def dockerfile_builds_a_working_image_from_the_source_tree(roots):
     run_steps(containers.CLAIMS, build_image(roots.directory / "image", roots.bare.lower[0]), roots.directory)
 
 
+def podman_runs_the_image_of_the_package(roots):
+    store = Store(roots.directory / "podman")
+    with contextlib.closing(podman.Engine(store, store.build(roots.bare.lower[0], roots.package))) as engine:
+        run_steps(podman.CLAIMS, engine)
+
+
 CLAIMS = [
     package_installs_serves_upgrades_and_purges_in_a_bare_root,
     unit_manual_and_completion_pass_the_checks_of_their_tools,
     chaos_scripts_run_without_the_source_tree,
     deployment_guide_works_with_apt_and_systemd,
+    node_without_its_peers_holds_back_no_boot,
     backup_unit_works_with_systemd,
+    podman_runs_the_image_of_the_package,
     dockerfile_builds_a_working_image_from_the_source_tree,
 ]
 
