@@ -7,7 +7,8 @@ version, because a commit may follow at once.
 
 A collection is a tree. Its root is in the key's record, the head, and its other nodes are pages. Mutants are in brackets.
   1. Every change writes the head, increments its change counter, and writes each page on the path with that counter
-     (path_not_written). A reference to a page holds the page's number and counter.
+     (path_not_written). A reference to a page holds the page's number and counter. The server may keep a small change
+     as a patch in the reference instead. That is a part of the parent's contents, so the model leaves it out.
   2. A page is used without validation if it has the counter of its reference (counter_unchecked). Otherwise it is read
      from a quorum. If it still differs, it is validated with the head before corruption is reported (mismatch_trusted).
   3. The pages carry an id that is never used again (id_reused), and that only one head has (copy_shares_pages). A

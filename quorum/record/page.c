@@ -135,7 +135,8 @@ static void skip_varints(struct reader *in, unsigned count)
 }
 
 /* The root is an inner node, whose entries have the totals of their children
- * (redis/types/tree/node.h). */
+ * (redis/types/tree/node.h). The patches after them are subtracted, because callers add the size of
+ * the head, and the sum must not depend on where an element is stored. */
 uint64_t page_head_paged_size(uint8_t type, struct bytes value)
 {
     enum { ELEMENT_OVERHEAD = 8 };
@@ -157,7 +158,10 @@ uint64_t page_head_paged_size(uint8_t type, struct bytes value)
         size += reader_varint(&in) * ELEMENT_OVERHEAD;
         size += reader_varint(&in);
     }
-    return in.failed || size > DATABASE_SIZE_MAX ? 0 : size;
+    if (in.failed || size == 0 || size > DATABASE_SIZE_MAX) {
+        return 0;
+    }
+    return size - MIN((uint64_t)reader_left(&in), size - 1);
 }
 
 struct bytes page_descriptor_encode(struct arena *arena, uint8_t database, struct bytes name)

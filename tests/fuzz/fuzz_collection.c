@@ -1,7 +1,7 @@
 /* tests/fuzz/fuzz_collection.c - the commands of all collection types, over damaged records.
  *
- * The first byte selects a type and a size: only a head, or a head and pages. The fuzzer stores a
- * valid collection, and the rest of the input is a series of edits to its records:
+ * The first byte selects a type and a size: only a head, or a head with patches and pages. The
+ * fuzzer stores a valid collection, and the rest of the input is a series of edits to its records:
  *
  *     edit   record u8 | offset u16 | removed size u8 | inserted size u8 | inserted bytes
  *
@@ -12,11 +12,13 @@
  * - no command aborts without an edit;
  * - an accepted request to block has keys of a valid size, and a valid type. */
 #include "quorum/record/key.h"
+#include "quorum/record/page.h"
 #include "redis/command/table.h"
 #include "redis/types/blocking.h"
 #include "redis/types/generic/type_table.h"
 #include "redis/types/program.h"
 #include "redis/types/runner.h"
+#include "redis/types/tree/node.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_replies.h"
 
@@ -31,6 +33,7 @@ enum {
     SMALL_COUNT = 3,
     LARGE_COUNT = 24,
     LARGE_PADDING = 400,
+    SPILLING_COUNT = 3, /* So many more elements exceed the limit of the patches in a head. */
 };
 
 enum mark { MARK_REPLY, MARK_ABORT, MARK_PAGES, MARK_BLOCK };
@@ -167,8 +170,9 @@ static uint32_t run_each(struct world *world, const char *text, bool keep_writes
 
 /* ---- Valid collections ---- */
 
-/* The first elements are only their numbers, so that commands can name them. */
-static void add_element(struct world *world, const struct type *type, int number)
+/* The first elements are only their numbers, so that commands can name them. Return the number of
+ * aborts. */
+static uint32_t add_element(struct world *world, const struct type *type, int number)
 {
     struct buf text = arena_buf(&world->arena, 2 * LARGE_PADDING);
 
@@ -181,7 +185,24 @@ static void add_element(struct world *world, const struct type *type, int number
         }
     }
     buf_put_u8(&text, 0);
-    ASSERT(run_each(world, (const char *)text.data, true /* keep_writes */) == 0);
+    return run_each(world, (const char *)text.data, true /* keep_writes */);
+}
+
+static bool has_patches(struct bytes head, struct arena *arena)
+{
+    struct reader in = reader_of(head);
+    struct collection_id id;
+    size_t size = 0;
+
+    (void)page_head_read(&in, &id);
+    (void)reader_sized(&in);  /* The header. */
+    (void)reader_varint(&in); /* The version. */
+    (void)reader_varint(&in); /* The next page number. */
+    const struct tree_node *root = tree_node_decode(&in, arena);
+    for (uint32_t i = 0; root->level > 0 && i < root->count; i++) {
+        size += root->entries[i].child->patch.size;
+    }
+    return size > 0;
 }
 
 /* Return the records of the valid collection of `mode`, which is built once. */
@@ -197,9 +218,16 @@ static const struct records *valid_records(unsigned mode)
     }
     world_init(world);
     for (int number = 1; number <= (mode % 2 == 0 ? SMALL_COUNT : LARGE_COUNT); number++) {
-        add_element(world, &TYPES[mode / 2], number);
+        ASSERT(add_element(world, &TYPES[mode / 2], number) == 0);
     }
     ASSERT(run_each(world, TYPES[mode / 2].finish, true /* keep_writes */) == 0);
+    for (int number = LARGE_COUNT + 1; mode % 2 == 1; number++) {
+        if (has_patches(txn_view_entry(world->view, 0)->value->bytes, &world->arena)) {
+            break;
+        }
+        ASSERT(number < 2 * LARGE_COUNT);
+        ASSERT(add_element(world, &TYPES[mode / 2], number) == 0);
+    }
     for (uint32_t i = 0; i < txn_view_count(world->view); i++) {
         const struct txn_view_entry *entry = txn_view_entry(world->view, i);
         if (entry->written && entry->live) {
@@ -243,6 +271,9 @@ static void fuzz_records(struct world *world, unsigned mode, struct bytes edits)
     }
     uint32_t aborts_count = run_each(world, TYPES[mode / 2].commands, false /* keep_writes */);
     aborts_count += run_each(world, GENERIC_COMMANDS, false /* keep_writes */);
+    for (int i = 0; mode % 2 == 1 && i < SPILLING_COUNT; i++) {
+        aborts_count += add_element(world, &TYPES[mode / 2], 2 * LARGE_COUNT + i);
+    }
     ASSERT(aborts_count == 0 || edits.size > 0);
     fuzz_mark(aborts_count > 0 ? MARK_ABORT : records.count > 1 ? MARK_PAGES : MARK_REPLY);
 }

@@ -142,6 +142,7 @@
     X(page_version_unchecked, 0, "a page must have the version that its parent names")             \
     X(page_mismatch_trusted, 0, "a page is validated before it is reported as corrupt")            \
     X(page_not_removed, 0, "a page that leaves its tree is deleted")                               \
+    X(page_patch_keeps_removed, 0, "a leaf that has lost an element is written, and not patched")  \
     X(page_descriptor_kept, 0, "RENAME rewrites the descriptor")                                   \
     X(page_copy_shared, 0, "COPY gives the new key its own pages")                                 \
     X(due_only_for_new_keys, 0, "every stored expiry time has an entry in the due index")          \

@@ -223,6 +223,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_page_version_unchecked] = PROFILE_COLLECTIONS,
     [MUTANT_page_mismatch_trusted] = PROFILE_COLLECTIONS,
     [MUTANT_page_not_removed] = PROFILE_COLLECTIONS,
+    [MUTANT_page_patch_keeps_removed] = PROFILE_COLLECTIONS,
     [MUTANT_page_descriptor_kept] = PROFILE_COLLECTIONS,
     [MUTANT_page_copy_shared] = PROFILE_COLLECTIONS,
     [MUTANT_due_only_for_new_keys] = PROFILE_EXPIRY,

@@ -197,6 +197,30 @@ def a_part_is_restored_into_a_live_cluster(cluster, directory):
     check_equal((states(5, "b"), states(4, "b")), ({"old"}, {None}), "the other database has the keys")
 
 
+def patches_are_restored_with_the_pages_of_older_layers(cluster, directory):
+    """Both collections have two levels of pages. The small inserts are patches, in the heads and in inner pages."""
+    directory += ".patches"
+    draw = random.Random(2)
+    elements = [noise(i) for i in range(3000)]
+    members = {b"%d" % i: noise(i) for i in range(3000)}
+    write(cluster, (0, "FLUSHALL"), (0, "RPUSH", "list", *elements))
+    write(cluster, (0, "HSET", "hash", *itertools.chain(*members.items())))
+    for _ in range(2):
+        run(tool(cluster, "backup", directory))
+        for count in 400, 400, 1, 1, 1, 1, 1, 1:
+            added = {b"%d" % draw.getrandbits(40): b"v" for _ in range(count)}
+            members.update(added)
+            elements += added
+            write(cluster, (0, "HSET", "hash", *itertools.chain(*added.items())), (0, "RPUSH", "list", *added))
+    write(cluster, (0, "RENAME", "list", "renamed"))
+    run(tool(cluster, "backup", "--last", directory))
+    write(cluster, (0, "FLUSHALL"))
+    run(tool(cluster, "restore", directory))
+    check(write(cluster, (0, "LRANGE", "renamed", 0, -1)) == elements, "the restored list has its elements")
+    restored = write(cluster, (0, "HGETALL", "hash"))
+    check(dict(zip(restored[::2], restored[1::2])) == members, "the restored hash has its fields")
+
+
 def siblings_do_not_hide_a_write_during_the_restore(cluster, directory):
     directory += ".siblings"
     write(cluster, (0, "FLUSHALL"), (0, "RF.SET", "cart", "old"), (0, "HSET", "large", *range(18000)))
@@ -364,6 +388,7 @@ def body():
                 a_part_is_restored_into_a_live_cluster,
                 an_interrupted_backup_is_resumed,
                 a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
+                patches_are_restored_with_the_pages_of_older_layers,
                 siblings_do_not_hide_a_write_during_the_restore,
                 retention_frees_a_full_disk,
                 a_snapshot_from_the_future_is_reported,

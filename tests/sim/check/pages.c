@@ -9,7 +9,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/record/page.h"
-#include "redis/types/tree/node.h"
+#include "redis/types/tree/patch.h"
 #include "tests/sim/sim.h"
 
 struct stored {
@@ -80,11 +80,10 @@ static void use_overflow(struct census *census, const struct collection_id *id, 
     }
 }
 
-/* Visit the pages below the node that `in` holds. */
-static void walk(struct census *census, const struct collection_id *id, struct reader *in)
+/* Visit the pages below a node, which is NULL if it could not be decoded. */
+static void walk(struct census *census, const struct collection_id *id,
+                 const struct tree_node *node)
 {
-    const struct tree_node *node = tree_node_decode(in, &census->arena);
-
     if (node == NULL) {
         census->problem = "is malformed";
         return;
@@ -99,9 +98,13 @@ static void walk(struct census *census, const struct collection_id *id, struct r
     for (uint32_t i = 0; node->level > 0 && i < node->count && census->problem == NULL; i++) {
         const struct tree_child *child = node->entries[i].child;
         const struct stored *page = use_page(census, id, child->page);
+        if (child->patch.size > 0) {
+            sim_mark(census->sim, MARK_TREE_PATCHED);
+        }
         struct reader contents = reader_of(page != NULL ? page->value : (struct bytes){NULL, 0});
         if (reader_be64(&contents) == child->version) {
-            walk(census, id, &contents);
+            const struct bytes stored = reader_bytes(&contents, reader_left(&contents));
+            walk(census, id, tree_patch_decode(stored, child->patch, &census->arena));
         } else if (page != NULL) {
             census->problem = "has another version than its parent names";
         }
@@ -126,7 +129,7 @@ static void check_head(struct census *census, const struct stored *head,
     (void)reader_bytes(&in, reader_varint(&in)); /* The header. */
     (void)reader_varint(&in);                    /* The version. */
     (void)reader_varint(&in);                    /* The next page number. */
-    walk(census, &id, &in);
+    walk(census, &id, tree_node_decode(&in, &census->arena));
 }
 
 /* Return true if the collector may be waiting: a page's descriptor names a key whose value has
