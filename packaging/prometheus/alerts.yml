@@ -12,7 +12,7 @@ groups:
           severity: critical
         annotations:
           summary: "Some partitions of {{ $labels.job }} have no quorum."
-          runbook: docs/operating/alerts.md#ringfortpartitionsunavailable
+          runbook: docs/reference/prometheus-alerts.md#ringfortpartitionsunavailable
 
       - alert: RingfortPartitionsUnderReplicated
         expr: max by (job) (ringfort_partitions_under_replicated) > 0
@@ -21,7 +21,7 @@ groups:
           severity: warning
         annotations:
           summary: "Some partitions of {{ $labels.job }} lack a replica."
-          runbook: docs/operating/alerts.md#ringfortpartitionsunderreplicated
+          runbook: docs/reference/prometheus-alerts.md#ringfortpartitionsunderreplicated
 
       - alert: RingfortNodeDown
         expr: up{job=~"ringfort.*"} == 0
@@ -30,7 +30,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
-          runbook: docs/operating/alerts.md#ringfortnodedown
+          runbook: docs/reference/prometheus-alerts.md#ringfortnodedown
 
       - alert: RingfortMemberUnreachable
         expr: min by (job, member) (ringfort_member_live) == 0
@@ -39,7 +39,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.member }} does not respond to some of its peers."
-          runbook: docs/operating/alerts.md#ringfortmemberunreachable
+          runbook: docs/reference/prometheus-alerts.md#ringfortmemberunreachable
 
       - alert: RingfortRegionUnreachable
         expr: min by (job, region) (ringfort_region_members_live) == 0
@@ -48,7 +48,7 @@ groups:
           severity: critical
         annotations:
           summary: "Some nodes of {{ $labels.job }} reach no member of region {{ $labels.region }}."
-          runbook: docs/operating/alerts.md#ringfortregionunreachable
+          runbook: docs/reference/prometheus-alerts.md#ringfortregionunreachable
 
       - alert: RingfortRegionBehind
         expr: max by (job, region) (ringfort_region_lag_seconds) > 60
@@ -57,7 +57,7 @@ groups:
           severity: warning
         annotations:
           summary: "Region {{ $labels.region }} of {{ $labels.job }} is more than a minute behind another region."
-          runbook: docs/operating/alerts.md#ringfortregionbehind
+          runbook: docs/reference/prometheus-alerts.md#ringfortregionbehind
 
       - alert: RingfortNodeNotReady
         expr: ringfort_ready == 0
@@ -66,7 +66,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is not ready."
-          runbook: docs/operating/alerts.md#ringfortnodenotready
+          runbook: docs/reference/prometheus-alerts.md#ringfortnodenotready
 
       - alert: RingfortNodeRestarting
         expr: changes(ringfort_starts_total[30m]) > 2
@@ -75,7 +75,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has restarted more than twice in 30 minutes."
-          runbook: docs/operating/alerts.md#ringfortnoderestarting
+          runbook: docs/reference/prometheus-alerts.md#ringfortnoderestarting
 
       - alert: RingfortNodeNeedsOperator
         expr: ringfort_alert{kind=~"needs_recovery|duplicate_node|cluster_split"} > 0
@@ -84,7 +84,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot serve without an operator: {{ $labels.kind }}."
-          runbook: docs/operating/alerts.md#ringfortnodeneedsoperator
+          runbook: docs/reference/prometheus-alerts.md#ringfortnodeneedsoperator
 
       - alert: RingfortMembershipNeedsAttention
         expr: max by (job, kind) (ringfort_alert{kind=~"changes_blocked|too_few_.+|unequal_options|handoff_.+"}) > 0
@@ -93,7 +93,7 @@ groups:
           severity: warning
         annotations:
           summary: "The membership of {{ $labels.job }} needs attention: {{ $labels.kind }}."
-          runbook: docs/operating/alerts.md#ringfortmembershipneedsattention
+          runbook: docs/reference/prometheus-alerts.md#ringfortmembershipneedsattention
 
       # The kinds that no other rule covers, so that no alert of `ringfort status` goes unnoticed.
       - alert: RingfortNeedsAttention
@@ -105,7 +105,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} needs attention: {{ $labels.kind }}."
-          runbook: docs/operating/alerts.md#ringfortneedsattention
+          runbook: docs/reference/prometheus-alerts.md#ringfortneedsattention
 
       - alert: RingfortRequestsFailing
         expr: max by (job) (ringfort_alert{kind="requests_failing"}) > 0
@@ -114,7 +114,7 @@ groups:
           severity: critical
         annotations:
           summary: "A member of {{ $labels.job }} keeps failing or refusing requests."
-          runbook: docs/operating/alerts.md#ringfortrequestsfailing
+          runbook: docs/reference/prometheus-alerts.md#ringfortrequestsfailing
 
       - alert: RingfortRequestsStalled
         expr: max by (job) (ringfort_alert{kind="requests_stalled"}) > 0
@@ -123,7 +123,7 @@ groups:
           severity: critical
         annotations:
           summary: "A member of {{ $labels.job }} holds requests for longer than the request timeout."
-          runbook: docs/operating/alerts.md#ringfortrequestsstalled
+          runbook: docs/reference/prometheus-alerts.md#ringfortrequestsstalled
 
       - alert: RingfortOverloaded
         expr: max by (job) (ringfort_alert{kind="overload"}) > 0
@@ -132,7 +132,7 @@ groups:
           severity: warning
         annotations:
           summary: "A member of {{ $labels.job }} is overloaded: its requests wait too long, or are shed."
-          runbook: docs/operating/alerts.md#ringfortoverloaded
+          runbook: docs/reference/prometheus-alerts.md#ringfortoverloaded
 
       - alert: RingfortTooManyClients
         expr: max by (job) (ringfort_alert{kind="max_clients"}) > 0
@@ -141,7 +141,7 @@ groups:
           severity: critical
         annotations:
           summary: "A node has reached max-clients, and refuses new connections."
-          runbook: docs/operating/alerts.md#ringforttoomanyclients
+          runbook: docs/reference/prometheus-alerts.md#ringforttoomanyclients
 
       - alert: RingfortRequestsSlow
         expr: |
@@ -152,7 +152,7 @@ groups:
           severity: warning
         annotations:
           summary: "The 99th percentile of {{ $labels.class }} requests to {{ $labels.instance }} exceeds 250 ms."
-          runbook: docs/operating/alerts.md#ringfortrequestsslow
+          runbook: docs/reference/prometheus-alerts.md#ringfortrequestsslow
 
       - alert: RingfortFsyncSlow
         expr: |
@@ -162,7 +162,7 @@ groups:
           severity: warning
         annotations:
           summary: "The 99th percentile of the fsyncs of {{ $labels.instance }} exceeds 100 ms."
-          runbook: docs/operating/alerts.md#ringfortfsyncslow
+          runbook: docs/reference/prometheus-alerts.md#ringfortfsyncslow
 
       - alert: RingfortDiskHung
         expr: max by (job) (ringfort_alert{kind="disk_hung"}) > 0
@@ -171,7 +171,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disk of a member of {{ $labels.job }} hangs or is too slow."
-          runbook: docs/operating/alerts.md#ringfortdiskhung
+          runbook: docs/reference/prometheus-alerts.md#ringfortdiskhung
 
       - alert: RingfortDiskStalled
         expr: ringfort_fsync_waiters > 0 and rate(ringfort_fsync_duration_seconds_count[2m]) == 0
@@ -180,7 +180,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has completed no fsync for minutes, although writes are waiting."
-          runbook: docs/operating/alerts.md#ringfortdiskstalled
+          runbook: docs/reference/prometheus-alerts.md#ringfortdiskstalled
 
       - alert: RingfortDiskSpaceLow
         expr: |
@@ -191,7 +191,7 @@ groups:
           severity: warning
         annotations:
           summary: "The free disk space of {{ $labels.instance }} is close to disk-reserve, or will reach it within 4 hours."
-          runbook: docs/operating/alerts.md#ringfortdiskspacelow
+          runbook: docs/reference/prometheus-alerts.md#ringfortdiskspacelow
 
       - alert: RingfortDiskFull
         expr: ringfort_disk_free_bytes < ringfort_disk_reserve_bytes
@@ -200,7 +200,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has less than disk-reserve free, and stores no new data."
-          runbook: docs/operating/alerts.md#ringfortdiskfull
+          runbook: docs/reference/prometheus-alerts.md#ringfortdiskfull
 
       - alert: RingfortDiskEviction
         expr: max by (job) (max_over_time(ringfort_alert{kind="disk_eviction"}[10m])) > 0
@@ -208,7 +208,7 @@ groups:
           severity: warning
         annotations:
           summary: "A node of {{ $labels.job }} has evicted keys for lack of disk space."
-          runbook: docs/operating/alerts.md#ringfortdiskeviction
+          runbook: docs/reference/prometheus-alerts.md#ringfortdiskeviction
 
       - alert: RingfortCompactionBehind
         expr: avg_over_time(ringfort_storage_write_stalled[5m]) > 0.25
@@ -217,7 +217,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} delays or refuses writes because compaction is behind."
-          runbook: docs/operating/alerts.md#ringfortcompactionbehind
+          runbook: docs/reference/prometheus-alerts.md#ringfortcompactionbehind
 
       - alert: RingfortCommitQueueFull
         expr: avg_over_time(ringfort_commit_queue_full[5m]) > 0.25
@@ -226,7 +226,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} refuses writes because its disk does not keep up with them."
-          runbook: docs/operating/alerts.md#ringfortcommitqueuefull
+          runbook: docs/reference/prometheus-alerts.md#ringfortcommitqueuefull
 
       - alert: RingfortCorruption
         expr: |
@@ -237,7 +237,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} reports corrupt data on itself or another member."
-          runbook: docs/operating/alerts.md#ringfortcorruption
+          runbook: docs/reference/prometheus-alerts.md#ringfortcorruption
 
       - alert: RingfortHintsNotDelivered
         expr: |
@@ -248,7 +248,7 @@ groups:
           severity: warning
         annotations:
           summary: "The hints on {{ $labels.instance }} are more than an hour old, or close to their size limit."
-          runbook: docs/operating/alerts.md#ringforthintsnotdelivered
+          runbook: docs/reference/prometheus-alerts.md#ringforthintsnotdelivered
 
       - alert: RingfortRepairBacklog
         expr: min_over_time(ringfort_repair_backlog_writes{replica="local"}[10m]) > 10000
@@ -257,7 +257,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has lacked more than 10,000 writes for 25 minutes."
-          runbook: docs/operating/alerts.md#ringfortrepairbacklog
+          runbook: docs/reference/prometheus-alerts.md#ringfortrepairbacklog
 
       - alert: RingfortScrubOverdue
         expr: ringfort_scrub_oldest_unverified_age_seconds > 3 * ringfort_scrub_period_seconds
@@ -266,7 +266,7 @@ groups:
           severity: warning
         annotations:
           summary: "Some data on {{ $labels.instance }} has not been verified for three scrub periods."
-          runbook: docs/operating/alerts.md#ringfortscruboverdue
+          runbook: docs/reference/prometheus-alerts.md#ringfortscruboverdue
 
       - alert: RingfortTransactionStuck
         expr: ringfort_transaction_oldest_lock_age_seconds > 60
@@ -275,7 +275,7 @@ groups:
           severity: warning
         annotations:
           summary: "A key on {{ $labels.instance }} has been locked for minutes."
-          runbook: docs/operating/alerts.md#ringforttransactionstuck
+          runbook: docs/reference/prometheus-alerts.md#ringforttransactionstuck
 
       - alert: RingfortClockSkew
         expr: max by (job) (ringfort_alert{kind="clock_skew"}) > 0
@@ -284,7 +284,7 @@ groups:
           severity: warning
         annotations:
           summary: "The clock of a member of {{ $labels.job }} differs from the others."
-          runbook: docs/operating/alerts.md#ringfortclockskew
+          runbook: docs/reference/prometheus-alerts.md#ringfortclockskew
 
       - alert: RingfortCertificateExpiring
         expr: ringfort_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -293,7 +293,7 @@ groups:
           severity: warning
         annotations:
           summary: "A TLS certificate of {{ $labels.instance }} expires within 14 days."
-          runbook: docs/operating/alerts.md#ringfortcertificateexpiring
+          runbook: docs/reference/prometheus-alerts.md#ringfortcertificateexpiring
 
       - alert: RingfortCertificateExpiringToday
         expr: ringfort_certificate_expiry_timestamp_seconds - time() < 86400
@@ -302,7 +302,7 @@ groups:
           severity: critical
         annotations:
           summary: "A TLS certificate of {{ $labels.instance }} expires within a day, or has expired."
-          runbook: docs/operating/alerts.md#ringfortcertificateexpiringtoday
+          runbook: docs/reference/prometheus-alerts.md#ringfortcertificateexpiringtoday
 
       - alert: RingfortBackupOverdue
         expr: min by (job) (ringfort_alert{kind="backup_overdue"}) > 0
@@ -311,7 +311,7 @@ groups:
           severity: warning
         annotations:
           summary: "The latest backup of {{ $labels.job }} is damaged, or older than backup-max-age-s."
-          runbook: docs/operating/alerts.md#ringfortbackupoverdue
+          runbook: docs/reference/prometheus-alerts.md#ringfortbackupoverdue
 
       - alert: RingfortBackupMissing
         expr: count by (job) (ringfort_serving) unless count by (job) (ringfort_backup_age_seconds)
@@ -320,4 +320,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} has never been backed up."
-          runbook: docs/operating/alerts.md#ringfortbackupmissing
+          runbook: docs/reference/prometheus-alerts.md#ringfortbackupmissing

@@ -19,7 +19,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort}
             exp_annotations:
               summary: "Some partitions of ringfort have no quorum."
-              runbook: docs/operating/alerts.md#ringfortpartitionsunavailable
+              runbook: docs/reference/prometheus-alerts.md#ringfortpartitionsunavailable
 
   - name: RingfortPartitionsUnderReplicated
     interval: 1m
@@ -34,7 +34,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
               summary: "Some partitions of ringfort lack a replica."
-              runbook: docs/operating/alerts.md#ringfortpartitionsunderreplicated
+              runbook: docs/reference/prometheus-alerts.md#ringfortpartitionsunderreplicated
 
   - name: RingfortNodeDown
     interval: 1m
@@ -49,7 +49,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "Prometheus cannot scrape n1."
-              runbook: docs/operating/alerts.md#ringfortnodedown
+              runbook: docs/reference/prometheus-alerts.md#ringfortnodedown
 
   - name: RingfortMemberUnreachable
     interval: 1m
@@ -64,7 +64,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, member: n3}
             exp_annotations:
               summary: "Member n3 does not respond to some of its peers."
-              runbook: docs/operating/alerts.md#ringfortmemberunreachable
+              runbook: docs/reference/prometheus-alerts.md#ringfortmemberunreachable
 
   - name: RingfortRegionUnreachable
     interval: 1m
@@ -79,7 +79,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort, region: us}
             exp_annotations:
               summary: "Some nodes of ringfort reach no member of region us."
-              runbook: docs/operating/alerts.md#ringfortregionunreachable
+              runbook: docs/reference/prometheus-alerts.md#ringfortregionunreachable
 
   - name: RingfortRegionBehind
     interval: 1m
@@ -94,7 +94,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, region: us}
             exp_annotations:
               summary: "Region us of ringfort is more than a minute behind another region."
-              runbook: docs/operating/alerts.md#ringfortregionbehind
+              runbook: docs/reference/prometheus-alerts.md#ringfortregionbehind
 
   - name: RingfortNodeNotReady
     interval: 1m
@@ -109,7 +109,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "n1 is not ready."
-              runbook: docs/operating/alerts.md#ringfortnodenotready
+              runbook: docs/reference/prometheus-alerts.md#ringfortnodenotready
 
   - name: RingfortNodeRestarting
     interval: 1m
@@ -124,7 +124,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "n1 has restarted more than twice in 30 minutes."
-              runbook: docs/operating/alerts.md#ringfortnoderestarting
+              runbook: docs/reference/prometheus-alerts.md#ringfortnoderestarting
 
   - name: RingfortNodeNeedsOperator
     interval: 1m
@@ -139,7 +139,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort, instance: n1, kind: needs_recovery}
             exp_annotations:
               summary: "n1 cannot serve without an operator: needs_recovery."
-              runbook: docs/operating/alerts.md#ringfortnodeneedsoperator
+              runbook: docs/reference/prometheus-alerts.md#ringfortnodeneedsoperator
 
   - name: RingfortMembershipNeedsAttention
     interval: 1m
@@ -154,7 +154,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, kind: handoff_stuck}
             exp_annotations:
               summary: "The membership of ringfort needs attention: handoff_stuck."
-              runbook: docs/operating/alerts.md#ringfortmembershipneedsattention
+              runbook: docs/reference/prometheus-alerts.md#ringfortmembershipneedsattention
 
   - name: RingfortNeedsAttention
     interval: 1m
@@ -171,7 +171,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, kind: udp_blocked}
             exp_annotations:
               summary: "ringfort needs attention: udp_blocked."
-              runbook: docs/operating/alerts.md#ringfortneedsattention
+              runbook: docs/reference/prometheus-alerts.md#ringfortneedsattention
 
   - name: RingfortRequestsFailing
     interval: 1m
@@ -188,7 +188,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort}
             exp_annotations:
               summary: "A member of ringfort keeps failing or refusing requests."
-              runbook: docs/operating/alerts.md#ringfortrequestsfailing
+              runbook: docs/reference/prometheus-alerts.md#ringfortrequestsfailing
 
   - name: RingfortRequestsStalled
     interval: 1m
@@ -203,7 +203,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort}
             exp_annotations:
               summary: "A member of ringfort holds requests for longer than the request timeout."
-              runbook: docs/operating/alerts.md#ringfortrequestsstalled
+              runbook: docs/reference/prometheus-alerts.md#ringfortrequestsstalled
 
   - name: RingfortOverloaded
     interval: 1m
@@ -218,7 +218,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
               summary: "A member of ringfort is overloaded: its requests wait too long, or are shed."
-              runbook: docs/operating/alerts.md#ringfortoverloaded
+              runbook: docs/reference/prometheus-alerts.md#ringfortoverloaded
 
   - name: RingfortTooManyClients
     interval: 1m
@@ -233,7 +233,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort}
             exp_annotations:
               summary: "A node has reached max-clients, and refuses new connections."
-              runbook: docs/operating/alerts.md#ringforttoomanyclients
+              runbook: docs/reference/prometheus-alerts.md#ringforttoomanyclients
 
   - name: RingfortRequestsSlow
     interval: 1m
@@ -252,7 +252,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1, class: write}
             exp_annotations:
               summary: "The 99th percentile of write requests to n1 exceeds 250 ms."
-              runbook: docs/operating/alerts.md#ringfortrequestsslow
+              runbook: docs/reference/prometheus-alerts.md#ringfortrequestsslow
 
   - name: RingfortFsyncSlow
     interval: 1m
@@ -271,7 +271,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "The 99th percentile of the fsyncs of n1 exceeds 100 ms."
-              runbook: docs/operating/alerts.md#ringfortfsyncslow
+              runbook: docs/reference/prometheus-alerts.md#ringfortfsyncslow
 
   - name: RingfortDiskHung
     interval: 1m
@@ -286,7 +286,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
               summary: "The disk of a member of ringfort hangs or is too slow."
-              runbook: docs/operating/alerts.md#ringfortdiskhung
+              runbook: docs/reference/prometheus-alerts.md#ringfortdiskhung
 
   - name: RingfortDiskStalled
     interval: 1m
@@ -303,7 +303,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort, instance: n1}
             exp_annotations:
               summary: "n1 has completed no fsync for minutes, although writes are waiting."
-              runbook: docs/operating/alerts.md#ringfortdiskstalled
+              runbook: docs/reference/prometheus-alerts.md#ringfortdiskstalled
 
   - name: RingfortDiskSpaceLow
     interval: 1m
@@ -320,7 +320,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "The free disk space of n1 is close to disk-reserve, or will reach it within 4 hours."
-              runbook: docs/operating/alerts.md#ringfortdiskspacelow
+              runbook: docs/reference/prometheus-alerts.md#ringfortdiskspacelow
 
   - name: RingfortDiskFull
     interval: 1m
@@ -337,7 +337,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort, instance: n1}
             exp_annotations:
               summary: "n1 has less than disk-reserve free, and stores no new data."
-              runbook: docs/operating/alerts.md#ringfortdiskfull
+              runbook: docs/reference/prometheus-alerts.md#ringfortdiskfull
 
   - name: RingfortDiskEviction
     interval: 1m
@@ -352,7 +352,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
               summary: "A node of ringfort has evicted keys for lack of disk space."
-              runbook: docs/operating/alerts.md#ringfortdiskeviction
+              runbook: docs/reference/prometheus-alerts.md#ringfortdiskeviction
       - {alertname: RingfortDiskEviction, eval_time: 40m, exp_alerts: []}
 
   - name: RingfortCompactionBehind
@@ -368,7 +368,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "n1 delays or refuses writes because compaction is behind."
-              runbook: docs/operating/alerts.md#ringfortcompactionbehind
+              runbook: docs/reference/prometheus-alerts.md#ringfortcompactionbehind
 
   - name: RingfortCommitQueueFull
     interval: 1m
@@ -383,7 +383,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "n1 refuses writes because its disk does not keep up with them."
-              runbook: docs/operating/alerts.md#ringfortcommitqueuefull
+              runbook: docs/reference/prometheus-alerts.md#ringfortcommitqueuefull
 
   - name: RingfortCorruption
     interval: 1m
@@ -398,7 +398,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "n1 reports corrupt data on itself or another member."
-              runbook: docs/operating/alerts.md#ringfortcorruption
+              runbook: docs/reference/prometheus-alerts.md#ringfortcorruption
 
   - name: RingfortHintsNotDelivered
     interval: 1m
@@ -413,7 +413,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "The hints on n1 are more than an hour old, or close to their size limit."
-              runbook: docs/operating/alerts.md#ringforthintsnotdelivered
+              runbook: docs/reference/prometheus-alerts.md#ringforthintsnotdelivered
 
   - name: RingfortRepairBacklog
     interval: 1m
@@ -428,7 +428,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1, replica: local}
             exp_annotations:
               summary: "n1 has lacked more than 10,000 writes for 25 minutes."
-              runbook: docs/operating/alerts.md#ringfortrepairbacklog
+              runbook: docs/reference/prometheus-alerts.md#ringfortrepairbacklog
 
   - name: RingfortScrubOverdue
     interval: 1m
@@ -445,7 +445,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "Some data on n1 has not been verified for three scrub periods."
-              runbook: docs/operating/alerts.md#ringfortscruboverdue
+              runbook: docs/reference/prometheus-alerts.md#ringfortscruboverdue
 
   - name: RingfortTransactionStuck
     interval: 1m
@@ -460,7 +460,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "A key on n1 has been locked for minutes."
-              runbook: docs/operating/alerts.md#ringforttransactionstuck
+              runbook: docs/reference/prometheus-alerts.md#ringforttransactionstuck
 
   - name: RingfortClockSkew
     interval: 1m
@@ -475,7 +475,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
               summary: "The clock of a member of ringfort differs from the others."
-              runbook: docs/operating/alerts.md#ringfortclockskew
+              runbook: docs/reference/prometheus-alerts.md#ringfortclockskew
 
   - name: RingfortCertificateExpiring
     interval: 1m
@@ -490,7 +490,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
               summary: "A TLS certificate of n1 expires within 14 days."
-              runbook: docs/operating/alerts.md#ringfortcertificateexpiring
+              runbook: docs/reference/prometheus-alerts.md#ringfortcertificateexpiring
 
   - name: RingfortCertificateExpiringToday
     interval: 1m
@@ -505,7 +505,7 @@ tests:
           - exp_labels: {severity: critical, job: ringfort, instance: n1}
             exp_annotations:
               summary: "A TLS certificate of n1 expires within a day, or has expired."
-              runbook: docs/operating/alerts.md#ringfortcertificateexpiringtoday
+              runbook: docs/reference/prometheus-alerts.md#ringfortcertificateexpiringtoday
 
   - name: RingfortBackupOverdue
     interval: 1m
@@ -522,7 +522,7 @@ tests:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
               summary: "The latest backup of ringfort is damaged, or older than backup-max-age-s."
-              runbook: docs/operating/alerts.md#ringfortbackupoverdue
+              runbook: docs/reference/prometheus-alerts.md#ringfortbackupoverdue
 
   - name: RingfortBackupMissing
     interval: 1m
@@ -541,4 +541,4 @@ tests:
           - exp_labels: {severity: warning, job: ringfort}
             exp_annotations:
               summary: "ringfort has never been backed up."
-              runbook: docs/operating/alerts.md#ringfortbackupmissing
+              runbook: docs/reference/prometheus-alerts.md#ringfortbackupmissing

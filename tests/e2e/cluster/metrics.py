@@ -212,7 +212,7 @@ def rules_and_dashboard_name_existing_series(cluster):
     for rule in rules:
         document, anchor = rule["annotations"]["runbook"].split("#")
         check_equal(anchor, rule["alert"].lower(), "the anchor of the runbook entry")
-        check(f"\n### {rule['alert']}\n" in (ROOT / document).read_text(), f"{rule['alert']} has no runbook entry")
+        check(f"\n## {rule['alert']}\n" in (ROOT / document).read_text(), f"{rule['alert']} has no runbook entry")
         check(f"alertname: {rule['alert']}\n" in tests, f"{rule['alert']} has no unit test")
 
 
