@@ -30,9 +30,15 @@ struct pace_member {
     uint64_t missing_count;
     uint64_t least_missing; /* Since the load began. Only further writes are the load's doing. */
     uint64_t progress_ms, seen_ms;
-    uint64_t held_ms; /* For how long the load has waited for it. */
-    bool has_said_held;
+    uint64_t held_ms; /* For how long the load has waited while it was busy or lacked writes. */
+    bool has_said_held, has_said_slowest;
     uint64_t said_excuse; /* The hash of the last excuse that was printed. */
+};
+
+/* Of the members in one reply that hold the load back if they are behind. */
+struct lateness {
+    unsigned prompt_count, late_count;
+    struct pace_member *late; /* One that is late, and has no known cause for it; or NULL. */
 };
 
 void pace_init(struct pace *pace, void (*say)(void *context, const char *text), void *context)
@@ -143,16 +149,49 @@ static void say_excuse(struct pace *pace, struct pace_member *member, const char
     }
 }
 
-static void count_wait(struct pace *pace, struct pace_member *member, const char *reason,
-                       uint64_t now_ms)
+static void say_slowing(struct pace *pace, const struct pace_member *member, const char *reason)
 {
     char text[TEXT_SIZE];
 
-    member->held_ms += now_ms - MAX(member->seen_ms, pace->waiting_ms);
+    (void)snprintf(text, sizeof(text), "slowing down for %s, which %s", member->name, reason);
+    pace->say(pace->context, text);
+}
+
+/* Return for how long the load has waited since the previous reply. */
+static uint64_t waited_ms(const struct pace *pace, uint64_t now_ms)
+{
+    return pace->waiting_ms == 0 ? 0 : now_ms - MAX(pace->replied_ms, pace->waiting_ms);
+}
+
+static void count_wait(struct pace *pace, struct pace_member *member, const char *reason,
+                       uint64_t now_ms)
+{
+    member->held_ms += waited_ms(pace, now_ms);
     if (member->held_ms >= SAY_AFTER_MS && !member->has_said_held) {
         member->has_said_held = true;
-        (void)snprintf(text, sizeof(text), "slowing down for %s, which %s", member->name, reason);
-        pace->say(pace->context, text);
+        say_slowing(pace, member, reason);
+    }
+}
+
+/* A load that is faster than the cluster waits for all members, or for each in turn, which is no
+ * news. Name a member only if it is the only late one for most of the time that the load waits. */
+static void find_slowest(struct pace *pace, struct lateness lateness, uint64_t now_ms)
+{
+    struct pace_member *only =
+        lateness.late_count == 1 && lateness.prompt_count > 0 ? lateness.late : NULL;
+    uint64_t ms = lateness.late_count > 0 ? waited_ms(pace, now_ms) : 0;
+
+    if (pace->slowest_lead_ms == 0) {
+        pace->slowest = only;
+    }
+    if (only == NULL || only != pace->slowest) {
+        pace->slowest_lead_ms -= MIN(pace->slowest_lead_ms, ms);
+        return;
+    }
+    pace->slowest_lead_ms = MIN(pace->slowest_lead_ms + ms, (uint64_t)SAY_AFTER_MS);
+    if (pace->slowest_lead_ms == SAY_AFTER_MS && !only->has_said_slowest) {
+        only->has_said_slowest = true;
+        say_slowing(pace, only, "stores the writes more slowly than the other members");
     }
 }
 
@@ -181,7 +220,7 @@ static bool take_answer(struct pace *pace, struct pace_member *member, const red
 }
 
 static void judge_member(struct pace *pace, struct pace_member *member, const redisReply *row,
-                         uint64_t now_ms)
+                         uint64_t now_ms, struct lateness *lateness)
 {
     bool has_answered = take_answer(pace, member, row);
     uint64_t overdue_count = number_at(row, OVERDUE);
@@ -201,15 +240,27 @@ static void judge_member(struct pace *pace, struct pace_member *member, const re
     pace->limit_cost = MIN(pace->limit_cost, member->reached_cost + member->window);
     if (is_busy || lacks) {
         pace->burdened = member->name;
-    }
-    bool is_late = pace->cost - member->reached_cost >= member->window / 2;
-    if (pace->waiting_ms != 0 && (is_busy || lacks || is_late)) {
         count_wait(pace, member,
-                   is_busy ? "has a store that is behind"
-                   : lacks ? "is fetching writes that it has missed"
-                           : "stores the writes more slowly than they arrive",
+                   is_busy ? "has a store that is behind" : "is fetching writes that it has missed",
                    now_ms);
     }
+    if (pace->cost - member->reached_cost < member->window / 2) {
+        lateness->prompt_count++;
+    } else {
+        lateness->late_count++;
+        lateness->late = is_busy || lacks ? NULL : member;
+    }
+}
+
+/* A node of 2.3 knows RF.BULKLOAD, but takes no argument. */
+static const char *failure_of(const redisReply *reply)
+{
+    if (reply->type != REDIS_REPLY_ERROR) {
+        return "its reply is malformed";
+    }
+    return strstr(reply->str, "wrong number of arguments") != NULL
+               ? "the node runs a version before 3.0"
+               : reply->str;
 }
 
 static void turn_off_for(struct pace *pace, const redisReply *reply)
@@ -218,13 +269,15 @@ static void turn_off_for(struct pace *pace, const redisReply *reply)
 
     (void)snprintf(text, sizeof(text),
                    "not waiting for any replica, because RF.BULKLOAD BACKLOG has failed: %s",
-                   reply->type == REDIS_REPLY_ERROR ? reply->str : "its reply is malformed");
+                   failure_of(reply));
     pace->say(pace->context, text);
     pace_turn_off(pace);
 }
 
 void pace_on_reply(struct pace *pace, const redisReply *reply, uint64_t now_ms)
 {
+    struct lateness lateness = {0};
+
     pace->is_asking = false;
     if (pace->is_off) {
         return;
@@ -248,10 +301,12 @@ void pace_on_reply(struct pace *pace, const redisReply *reply, uint64_t now_ms)
             say_excuse(pace, member, row->element[EXCUSE]->str);
             member->progress_ms = now_ms;
         } else {
-            judge_member(pace, member, row, now_ms);
+            judge_member(pace, member, row, now_ms, &lateness);
         }
         member->seen_ms = now_ms;
     }
+    find_slowest(pace, lateness, now_ms);
+    pace->replied_ms = now_ms;
 }
 
 /* -- Decisions. */

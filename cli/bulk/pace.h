@@ -50,6 +50,9 @@ struct pace {
     const char *burdened;          /* The name of one that is busy or lacks writes, or NULL. */
     uint64_t free_cost, free_ms;   /* When none was, or the last trickle began. */
     uint64_t ended_ms, waiting_ms; /* When the last write and the present wait began; or 0. */
+    uint64_t replied_ms;           /* When the last reply came. */
+    struct pace_member *slowest;   /* The member that has most often been the only late one. */
+    uint64_t slowest_lead_ms;      /* The waits for it alone, less all other waits. */
     struct map members;            /* By the hash of the name. */
     struct arena arena;
 };

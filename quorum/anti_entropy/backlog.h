@@ -4,9 +4,10 @@
  * speed. The queues of a slower replica fill, it refuses writes, and anti-entropy has to repair it.
  * A bulk load avoids that by asking for the backlog of all members (cli/bulk/pace.h).
  *
- * A query follows the earlier writes of its sender on their connection. The member answers once all
- * that it has applied is durable, so the answer confirms that it has reached the time of the query.
- * It also says what else keeps the member from taking more. No request waits for any of this. */
+ * A member answers a query once all that it has applied is durable, so the answer confirms that it
+ * has reached the time of the query. That leaves out the batches that still wait for a link's
+ * window or for their reads; the answer says if the latter are many, and what else keeps the member
+ * from taking more. No request waits for any of this. */
 #pragma once
 
 #include "base/base.h"

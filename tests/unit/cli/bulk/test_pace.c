@@ -9,7 +9,7 @@
 
 enum { STEP_MS = 10, WRITE_SIZE = 1 << 19, WINDOW_WRITES = PACE_WINDOW / WRITE_SIZE };
 
-/* A load into a cluster whose only member of interest is n3. */
+/* A load into a cluster of n2 and n3. All but the last fields describe n3. */
 struct scene {
     struct pace pace;
     uint64_t now_ms;
@@ -19,6 +19,8 @@ struct scene {
     unsigned missing_count, overdue_count;
     unsigned took_ms;
     unsigned fetched_count; /* In each step. */
+    bool is_n2_silent;
+    uint64_t n2_reached_ns;
     char said[1024];
 };
 
@@ -62,14 +64,19 @@ static void step(struct scene *scene)
         return;
     }
     (void)snprintf(text, sizeof(text),
-                   "*3\r\n+%s\r\n:%u\r\n*8\r\n+n3\r\n+%s\r\n:%u\r\n:%u\r\n"
+                   "*4\r\n+%s\r\n:%u\r\n"
+                   "*8\r\n+n2\r\n+\r\n:%u\r\n:0\r\n:0\r\n:0\r\n:0\r\n:1\r\n"
+                   "*8\r\n+n3\r\n+%s\r\n:%u\r\n:%u\r\n"
                    ":%u\r\n:%u\r\n:%d\r\n:%d\r\n",
-                   scene->node, (unsigned)scene->clock_ns, scene->excuse,
-                   (unsigned)scene->reached_ns, scene->took_ms * 1000000, scene->missing_count,
-                   scene->overdue_count, scene->is_busy, scene->is_working);
+                   scene->node, (unsigned)scene->clock_ns, (unsigned)scene->n2_reached_ns,
+                   scene->excuse, (unsigned)scene->reached_ns, scene->took_ms * 1000000,
+                   scene->missing_count, scene->overdue_count, scene->is_busy, scene->is_working);
     feed(scene, text);
     if (!scene->is_silent) {
         scene->reached_ns = scene->clock_ns;
+    }
+    if (!scene->is_n2_silent) {
+        scene->n2_reached_ns = scene->clock_ns;
     }
 }
 
@@ -106,7 +113,7 @@ TEST(a_sound_member_holds_nothing_back_even_after_a_change_of_the_node)
     scene_init(&scene);
     ck_assert_uint_eq(load_for(&scene, 20000), 2000);
     scene.node = "n2";
-    scene.clock_ns = scene.reached_ns = 5;
+    scene.clock_ns = scene.reached_ns = scene.n2_reached_ns = 5;
     ck_assert_uint_eq(load_for(&scene, 20000), 2000);
     ck_assert(!pace_may_end(&scene.pace, scene.now_ms));
     ck_assert(ends_within(&scene, 100));
@@ -123,8 +130,9 @@ TEST(a_silent_member_stops_the_load_for_ten_seconds)
     (void)load_for(&scene, 1000);
     scene.is_silent = true;
     ck_assert_uint_le(load_for(&scene, PACE_PATIENCE_MS - 200), WINDOW_WRITES);
-    ck_assert_str_eq(scene.said,
-                     "slowing down for n3, which stores the writes more slowly than they arrive\n");
+    ck_assert_str_eq(
+        scene.said,
+        "slowing down for n3, which stores the writes more slowly than the other members\n");
     (void)load_for(&scene, 400);
     ck_assert_uint_eq(load_for(&scene, 1000), 100);
     ck_assert(strstr(scene.said, "not waiting for n3, which has made no progress") != NULL);
@@ -132,6 +140,70 @@ TEST(a_silent_member_stops_the_load_for_ten_seconds)
     (void)load_for(&scene, 100);
     scene.is_silent = true;
     ck_assert_uint_le(load_for(&scene, 1000), WINDOW_WRITES);
+    pace_release(&scene.pace);
+}
+END_TEST
+
+/* Let the members answer after these delays, ten times. Return the number of writes. */
+static unsigned load_with_delays(struct scene *scene, unsigned n2_ms, unsigned n3_ms)
+{
+    unsigned count = 0;
+
+    for (unsigned round = 0; round < 10; round++) {
+        for (unsigned ms = 0; ms < MAX(n2_ms, n3_ms) + 100; ms += STEP_MS) {
+            scene->is_n2_silent = ms < n2_ms;
+            scene->is_silent = ms < n3_ms;
+            count += load_for(scene, STEP_MS);
+        }
+    }
+    return count;
+}
+
+TEST(only_a_member_that_is_behind_the_others_is_named)
+{
+    struct scene scene;
+
+    scene_init(&scene);
+    (void)load_for(&scene, 1000);
+    for (unsigned i = 0; i < 20; i++) { /* The load waits for both, and then for each in turn. */
+        ck_assert_uint_lt(load_with_delays(&scene, 1000, 1200), 500);
+        (void)load_with_delays(&scene, 0, 250);
+        (void)load_with_delays(&scene, 250, 0);
+    }
+    ck_assert_str_eq(scene.said, "");
+    (void)load_with_delays(&scene, 200, 1200);
+    ck_assert_str_eq(
+        scene.said,
+        "slowing down for n3, which stores the writes more slowly than the other members\n");
+    pace_release(&scene.pace);
+}
+END_TEST
+
+TEST(a_member_that_is_removed_meanwhile_holds_nothing_back)
+{
+    struct scene scene;
+
+    scene_init(&scene);
+    (void)load_for(&scene, 1000);
+    scene.is_busy = true;
+    (void)load_for(&scene, 1000);
+    ck_assert(!pace_may_end(&scene.pace, scene.now_ms));
+    ck_assert(pace_begin_question(&scene.pace, scene.now_ms += 1000));
+    feed(&scene, "*2\r\n+n1\r\n:2000000\r\n");
+    ck_assert(pace_may_end(&scene.pace, scene.now_ms));
+    pace_release(&scene.pace);
+}
+END_TEST
+
+TEST(a_node_of_an_older_version_ends_the_pacing)
+{
+    struct scene scene;
+
+    scene_init(&scene);
+    scene.is_silent = true;
+    feed(&scene, "-ERR wrong number of arguments for 'rf.bulkload' command\r\n");
+    ck_assert_uint_eq(load_for(&scene, 1000), 100);
+    ck_assert(strstr(scene.said, "the node runs a version before 3.0") != NULL);
     pace_release(&scene.pace);
 }
 END_TEST
@@ -239,6 +311,9 @@ END_TEST
 
 UNIT_MAIN(a_sound_member_holds_nothing_back_even_after_a_change_of_the_node,
           a_silent_member_stops_the_load_for_ten_seconds,
+          only_a_member_that_is_behind_the_others_is_named,
+          a_member_that_is_removed_meanwhile_holds_nothing_back,
+          a_node_of_an_older_version_ends_the_pacing,
           the_window_shrinks_while_a_member_answers_late,
           an_excused_member_is_named_once_and_not_awaited,
           a_store_that_is_behind_gets_a_trickle_while_it_compacts,
