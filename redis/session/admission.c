@@ -21,9 +21,10 @@ enum {
     PAUSE_FACTOR = 4,
     SPARE_DIVISOR = 4,    /* A turn gets this part of the spare time: more work will follow. */
     LEARNING_DIVISOR = 8, /* The weight of a new sample in the moving average is 1/8. */
-    /* A turn is short. If it were spread over all pipelines, each reply would take a system call.
-     */
+    /* A pipeline starts so many requests in a row. If the room were spread over all pipelines, each
+     * request would take a commit and a system call of its own. */
     PIPELINE_GRANTS = 16,
+    UNRIVALLED_GRANTS = 64,    /* The same, if nothing but other pipelines has to wait for that. */
     POSTPONED_ONE_IN = 8,      /* The least share of a queue's admissions for postponed sessions. */
     WAIT_MAX_TIMES = 5,        /* Of request-timeout-ms: the longest wait without other signs. */
     LARGE_WAIT_MAX_TIMES = 30, /* Few large requests fit in the window, so their queue is slow. */
@@ -137,11 +138,11 @@ static void insert(struct admission_queue *queue, struct session *session)
     if (queue->count++ == 0) {
         overload_on_empty(&queue->overload, now_ns);
     }
-    /* If short pipelines took turns during an overload, all would begin and none would end. */
-    if (own->grants > 0 && overload_is_active(&queue->overload, now_ns)) {
+    /* A session keeps its place until it has used its grants. If short pipelines took turns, all
+     * would begin and none would end. */
+    if (own->grants > 0) {
         list_push_front(&queue->sessions, &own->link);
     } else {
-        own->grants = 0;
         list_push_back(&queue->sessions, &own->link);
     }
 }
@@ -663,6 +664,27 @@ uint64_t admission_next_ns(const struct clients *clients)
     return next_ns;
 }
 
+/* Return how many requests a session that has just left `queue` may start in a row. The queues of a
+ * user alternate, so a long row would leave the others only a small share. */
+static unsigned grants_for(const struct session *session, const struct account *account,
+                           unsigned queue)
+{
+    const struct admission_queue *from = &account->admission.queues[queue];
+
+    if (account_has_rivals(session->clients, account)) {
+        return PIPELINE_GRANTS;
+    }
+    if (session->admission.is_postponed) {
+        return 1;
+    }
+    if (overload_is_active(&from->overload, session->clients->now.ns)) {
+        return PIPELINE_GRANTS;
+    }
+    bool only_pipelines_wait =
+        queue % QUEUE_KINDS == QUEUE_PIPELINED && account->admission.queued_count == from->count;
+    return only_pipelines_wait ? UNRIVALLED_GRANTS : 1;
+}
+
 /* Dequeue the next session of a queue, and make its user the last to be served. */
 static struct session *serve(struct clients *clients, struct account *account, unsigned queue)
 {
@@ -681,10 +703,7 @@ static struct session *serve(struct clients *clients, struct account *account, u
     admission_detach(session);
     session->admission.served_ns = clients->now.ns;
     if (session->admission.grants == 0) {
-        bool runs_several = account_has_rivals(clients, account) ||
-                            (overload_is_active(&from->overload, clients->now.ns) &&
-                             !session->admission.is_postponed);
-        session->admission.grants = runs_several ? PIPELINE_GRANTS : 1;
+        session->admission.grants = grants_for(session, account, queue);
     }
     if (queue == QUEUE_ANY && token_ns(account) > 0) {
         session->admission.released_ns = clients->now.ns;

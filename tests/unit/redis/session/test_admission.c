@@ -35,6 +35,52 @@ TEST(a_full_window_admits_sessions_round_robin)
 }
 END_TEST
 
+/* Fill a window of four with the requests of client 1, and let the clients 2 and 3 each send
+ * `count` requests at once. */
+static struct fake *queue_two_pipelines(unsigned count)
+{
+    struct fake *fake = fake_new(1);
+    char line[32];
+
+    fake->options.admitted_requests_max = 4;
+    fake_start(fake);
+    fake->later = true;
+    for (uint64_t client = 1; client <= 3; client++) {
+        char pipeline[2048] = "";
+        for (unsigned i = 0; i < (client == 1 ? 4 : count); i++) {
+            snprintf(line, sizeof(line), "GET k%u\r\n", i);
+            strcat(pipeline, line);
+        }
+        fake_open(fake, client, LISTENER_STANDALONE);
+        fake_send(fake, client, pipeline);
+    }
+    return fake;
+}
+
+static size_t count_nulls(struct fake *fake, uint64_t client)
+{
+    return strlen(fake_read(fake, client)) / strlen("$-1\r\n");
+}
+
+/* The requests of a pipeline share a commit only if they start together. */
+TEST(a_full_window_admits_a_pipeline_in_rows_of_64_requests)
+{
+    static const unsigned COUNTS[] = {4, 64, 100};
+
+    for (size_t i = 0; i < ARRAY_COUNT(COUNTS); i++) {
+        struct fake *fake = queue_two_pipelines(COUNTS[i]);
+        unsigned row = MIN(COUNTS[i], 64U);
+        for (unsigned answered = 0; answered < 4 + row + 1; answered++) {
+            fake_answer(fake, 0);
+        }
+        ck_assert_uint_eq(count_nulls(fake, 2), row);
+        ck_assert_uint_eq(count_nulls(fake, 3), 1);
+        fake_answer_all(fake);
+        fake_free(fake);
+    }
+}
+END_TEST
+
 TEST(config_set_narrows_and_widens_the_window)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -491,7 +537,9 @@ UNIT_MAIN(one_batch_is_not_refused_for_its_own_wait,
           the_limit_on_the_wait_applies_behind_a_command_on_the_same_key_but_not_during_a_pause,
           a_backlog_beyond_the_read_ahead_is_refused_until_the_node_has_caught_up,
           a_long_backlog_that_is_admitted_in_time_runs_in_order,
-          a_full_window_admits_sessions_round_robin, config_set_narrows_and_widens_the_window,
+          a_full_window_admits_sessions_round_robin,
+          a_full_window_admits_a_pipeline_in_rows_of_64_requests,
+          config_set_narrows_and_widens_the_window,
           large_requests_are_weighted_and_do_not_delay_small_ones,
           timeouts_halve_the_window_once_per_round,
           fast_results_widen_the_window_only_while_sessions_wait,
