@@ -82,6 +82,7 @@ static struct call *take_from_pool(struct calls *calls)
         call = CONTAINER_OF(calls->pool.next, struct call, link);
         list_remove(&call->link);
         calls->pool_count--;
+        mem_prefetch(calls->pool.next, sizeof(*call)); /* For the next request of a pipeline. */
     }
     ASSERT(call->reply.size == 0);
     return call;

@@ -64,6 +64,7 @@ struct inflight_entry *inflight_add(struct call *call, uint32_t part, size_t val
     struct inflight_entry *entry = &table->entries[index];
     ASSERT(entry->call == NULL);
     table->first_free = index == table->touched ? ++table->touched : entry->next_free;
+    mem_prefetch(table->entries + table->first_free, sizeof(*entry));
     *entry = (struct inflight_entry){
         .call = call,
         .part = part,

@@ -96,7 +96,8 @@ bool program_next_watch(struct reader *in, struct program_watch *watch)
 
 /* ---- Executing ---- */
 
-/* The state of one execution, in the view's arena. */
+/* The state of one execution. It is not in the view's arena, so that the programs of a pipeline use
+ * the same memory one after another. */
 struct execution {
     struct data_context context;
     struct reader commands; /* The commands that have not started. */
@@ -130,6 +131,7 @@ static void release_execution(void *state)
     }
     buf_release(&execution->effects);
     buf_release(&execution->uses);
+    mem_free(execution);
 }
 
 /* Decode the header, and begin the output. */
@@ -407,13 +409,13 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
     struct execution *execution = txn_view_continuation(view);
 
     if (execution == NULL) {
-        execution = arena_alloc_zero(txn_view_arena(view), sizeof(*execution));
-        execution->context = (struct data_context){.host = *host,
-                                                   .view = view,
-                                                   .arena = txn_view_arena(view),
-                                                   .now_ms = txn_view_now_ms(view),
-                                                   .effects = &execution->effects,
-                                                   .uses = &execution->uses};
+        execution = mem_alloc(sizeof(*execution));
+        *execution = (struct execution){.context = {.host = *host,
+                                                    .view = view,
+                                                    .arena = txn_view_arena(view),
+                                                    .now_ms = txn_view_now_ms(view),
+                                                    .effects = &execution->effects,
+                                                    .uses = &execution->uses}};
         buf_init(&execution->uses, SIZE_MAX / 2);
         buf_init(&execution->effects, SIZE_MAX / 2); /* data_charge bounds the size. */
         txn_view_set_continuation(view, (struct txn_continuation){execution, release_execution});

@@ -5,6 +5,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/prefetch.h"
 #include "txn/commit/receipts.h"
 
 /* The `flags` byte of a state in the log. The accepted proposal and the outcome take two bits
@@ -171,14 +172,13 @@ static size_t arrays_size(const struct entry_part *part)
            (part->count - part->written_count) * sizeof(*part->reads);
 }
 
-/* Decode the items of a part. Return false if one is invalid. Their records are prefetched in two
- * passes, as in keyspace/prefetch.c, because the vote reads them all next. */
+/* Decode the items of a part. Return false if one is invalid. Their records are prefetched,
+ * because the vote reads them all next. */
 static bool decode_items(const struct entries *entries, const struct attempt_header *header,
                          struct entry_part *part)
 {
     struct env *env = entries->env;
-    const struct cache *cache = &entries->layer->store.cache;
-    uint64_t *hashes = ARENA_ARRAY(&env->step, uint64_t, part->count);
+    struct bytes keys[PREFETCH_KEYS_MAX];
     struct attempt_item *written = ARENA_ARRAY(&env->step, struct attempt_item, part->count);
     const uint8_t **reads = ARENA_ARRAY(&env->step, const uint8_t *, part->count);
     int self = attempt_voter_index(header, env->options.self);
@@ -199,11 +199,10 @@ static bool decode_items(const struct entries *entries, const struct attempt_hea
         }
         previous = it->index;
         part->written_count += it->writes;
-        hashes[i] = cache_hash(cache, it->key);
-        cache_prefetch_slot(cache, hashes[i]);
-    }
-    for (uint32_t i = 0; i < part->count; i++) {
-        cache_prefetch_entry(cache, hashes[i]);
+        keys[i % PREFETCH_KEYS_MAX] = it->key;
+        if ((i + 1) % PREFETCH_KEYS_MAX == 0 || i + 1 == part->count) {
+            prefetch_to_read(entries->layer, keys, i % PREFETCH_KEYS_MAX + 1);
+        }
     }
     part->items = mem_alloc(MAX(arrays_size(part), (size_t)1));
     part->reads = (struct entry_read *)(part->items + part->written_count);

@@ -29,6 +29,7 @@
 #include "quorum/record/message.h"
 #include "quorum/record/tally.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/prefetch.h"
 #include "quorum/vnode/settling.h"
 #include "txn/commit/waiting.h"
 
@@ -44,6 +45,7 @@ struct check {
     uint32_t *stale;
     struct message_refused_job *refused;
     uint64_t receipts_size; /* The bytes of the receipts in `refused`. */
+    bool has_waited; /* Other events have passed since check_attempt checked the partitions. */
     bool meets_slow_commit; /* A rival has held its lock for a while, and is making progress. */
 };
 
@@ -350,7 +352,7 @@ static void prefetch(struct check *check)
     part->has_prefetched = true;
     for (uint32_t i = part->checked + 1; i < part->count && i % VOTER_ITEMS_PER_TURN != 0; i++) {
         struct attempt_item scratch;
-        voter_prefetch(check->voter, entry_part_item(part, i, &scratch)->key);
+        (void)prefetch_record(&check->voter->layer->store, entry_part_item(part, i, &scratch)->key);
     }
 }
 
@@ -418,7 +420,7 @@ static bool check_items(struct check *check)
     while (part->checked < part->count) {
         struct attempt_item scratch;
         const struct attempt_item *it = entry_part_item(part, part->checked, &scratch);
-        if (!counts_in_group(check, &check->header.groups[it->group])) {
+        if (check->has_waited && !counts_in_group(check, &check->header.groups[it->group])) {
             /* The epoch has changed, or a rebuild has begun, while the part waited. */
             note_objection(check, OUTCOME_NO_QUORUM);
             return true;
@@ -586,8 +588,12 @@ static void note_checked(struct txn_voter *voter, struct entry *entry)
  * has waited. That check visits all partitions, so it is not repeated after each wait. */
 static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
 {
-    struct check check = {.voter = voter, .entry = entry, .part = part, .header = entry->decoded};
     bool has_waited = part->has_begun;
+    struct check check = {.voter = voter,
+                          .entry = entry,
+                          .part = part,
+                          .header = entry->decoded,
+                          .has_waited = has_waited};
     uint32_t checked_before = part->checked;
 
     check.no = no_for(has_waited ? OUTCOME_DONE : check_attempt(&check));

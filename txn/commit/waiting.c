@@ -64,25 +64,6 @@ enum voter_load voter_load(struct txn_voter *voter, struct entry *entry, struct 
     return VOTER_LOAD_WAITING;
 }
 
-static void on_prefetched(void *context, const struct load_waiter *waiter, struct bytes key,
-                          enum err err)
-{
-    (void)context;
-    (void)waiter;
-    (void)key;
-    (void)err;
-}
-
-void voter_prefetch(struct txn_voter *voter, struct bytes key)
-{
-    struct store *store = &voter->layer->store;
-
-    if (!key_is_job(key) && !store_is_loading(store, key) && !store_is_unreadable(store, key)) {
-        (void)store_start_load(
-            store, key, &(struct load_waiter){.on_load = on_prefetched, .need = LOAD_METADATA});
-    }
-}
-
 static void on_released(void *context, const struct lock_waiter *waiter)
 {
     resume(context, waiter->token, false /* has_failed */);

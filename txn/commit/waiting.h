@@ -30,8 +30,6 @@ enum voter_load {
 /* Load the record of `key` for an entry, like store_load. */
 enum voter_load voter_load(struct txn_voter *voter, struct entry *entry, struct bytes key,
                            enum load_need need, struct object *object, uint64_t *sequence);
-/* Start to read the record of `key` if it is not cached, without waiting for it. */
-void voter_prefetch(struct txn_voter *voter, struct bytes key);
 /* Return true if `key` is locked by an attempt whose outcome is known and is being applied. The
  * entry of `part` then waits, and the voter continues with it when that lock is gone. */
 bool voter_awaits_decided(struct txn_voter *voter, const struct entry_part *part, struct bytes key);

@@ -29,6 +29,7 @@
 #include "ring/placement/place.h"
 #include "txn/commit/commit.h"
 #include "txn/commit/read.h"
+#include "txn/commit/read_ahead.h"
 #include "txn/scheduler/scheduler.h"
 #include "txn/scheduler/view.h"
 
@@ -94,6 +95,8 @@ static struct {
     size_t output_padding;
     struct bytes letter_keys[256];
     bool slow_reads, loses_results, lacks_fibers;
+    bool reads_ahead;     /* txn_read_ahead begins a lookup. */
+    uint64_t cached_ns;   /* From this time on, no read is slow; 0: never. */
     unsigned read_ms;     /* What a slow read takes beyond one tick. */
     unsigned work_ms;     /* What each call of a program adds to the clock. */
     uint64_t clock_ns;    /* When the last such call ended. */
@@ -172,13 +175,28 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
     world.reads++;
     world.reads_in_flight++;
     world.reads_in_flight_max = MAX(world.reads_in_flight_max, world.reads_in_flight);
-    if (!world.slow_reads) {
+    if (!world.slow_reads || (world.cached_ns != 0 && world.now_ns >= world.cached_ns)) {
         answer_read(key, waiter);
         return;
     }
     struct event *event = add_event(self_of(protocol), TICK_NS + world.read_ms * NS_PER_MS);
     event->key = arena_copy_bytes(&world.arena, key);
     event->reader = waiter;
+}
+
+void txn_prefetch(const struct txn_protocol *protocol, const struct bytes *keys, uint32_t count)
+{
+    (void)protocol, (void)keys;
+    ck_assert_uint_le(count, PREFETCH_KEYS_MAX);
+}
+
+bool txn_read_ahead(struct txn_protocol *protocol, struct bytes key)
+{
+    (void)protocol, (void)key;
+    if (world.reads_ahead) {
+        world.cached_ns = world.now_ns + 1 + world.read_ms * NS_PER_MS;
+    }
+    return world.reads_ahead;
 }
 
 void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,

@@ -188,6 +188,31 @@ TEST(a_retry_loads_the_undeclared_keys_in_parallel)
     }
 }
 
+TEST(only_the_first_of_the_keys_that_are_looked_up_together_needs_a_request)
+{
+    world_init(3);
+    world.slow_reads = world.reads_ahead = true;
+    start(0, "iabcdefgh");
+    assert_all_done();
+    ck_assert_uint_eq(world.reads, 8);
+    ck_assert_uint_le(world.reads_in_flight_max, 2);
+    ck_assert_uint_eq(stored('h'), 1);
+    world_release();
+}
+
+/* Only a request can pass to another replica, so none may wait for the first. */
+TEST(the_keys_whose_lookup_is_slow_get_their_requests_at_once)
+{
+    world_init(3);
+    world.slow_reads = world.reads_ahead = true;
+    world.read_ms = 100;
+    start(0, "iabcdefgh");
+    run_ms(1);
+    ck_assert_uint_eq(world.reads_in_flight, 8);
+    assert_all_done();
+    world_release();
+}
+
 TEST(the_keys_that_a_retry_loads_in_advance_do_not_exceed_its_limits)
 {
     world_init(3);
@@ -1010,6 +1035,8 @@ UNIT_MAIN(
     a_stamp_is_never_read_from_an_uncommitted_write, a_hot_key_converges_on_one_node,
     transfers_among_hot_keys_share_batches, a_hot_key_that_nobody_declares_is_batched_too,
     a_retry_loads_the_undeclared_keys_in_parallel,
+    only_the_first_of_the_keys_that_are_looked_up_together_needs_a_request,
+    the_keys_whose_lookup_is_slow_get_their_requests_at_once,
     the_keys_that_a_retry_loads_in_advance_do_not_exceed_its_limits,
     a_stream_keeps_its_order_while_its_route_changes,
     a_transaction_commits_beside_a_stream_of_plain_writes,
