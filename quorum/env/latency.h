@@ -19,7 +19,7 @@ enum {
 
 /* The kinds of request that are timed separately. */
 enum latency_kind {
-    LATENCY_READ,   /* A read request. */
+    LATENCY_READ,   /* A read request, or the check of a transaction that only reads. */
     LATENCY_ACK,    /* A replicated write. */
     LATENCY_RESULT, /* A forwarded operation. */
     LATENCY_KINDS,

@@ -28,6 +28,8 @@ void feedback_observe(struct vnode_layer *layer, uint16_t from, const struct mes
         member_on_response(layer->env, from, LATENCY_READ, message->request);
     } else if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
         member_on_response(layer->env, from, LATENCY_ACK, message->request);
+        /* The yes to a transaction that only reads is an acknowledgement too. */
+        member_on_response(layer->env, from, LATENCY_READ, message->request);
     } else {
         ASSERT(message->type == MESSAGE_REFUSE);
         observe_refusal(layer, from, message);

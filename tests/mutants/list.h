@@ -528,6 +528,7 @@
     X(txn_no_recheck, 3, "several absent or plain keys are checked twice")                         \
     X(txn_no_watch, 3, "the second check sees a change of a watched key")                          \
     X(txn_no_own_recheck, 3, "the coordinator checks again after a voter that checks once")        \
+    X(txn_own_watch_begins_late, 3, "the coordinator watches before a voter checks once")          \
     X(txn_one_check_takes_time, 3, "a voter that is asked once finds all keys at one instant")     \
     X(txn_no_receipt, 3, "a job that has committed gets its receipt")                              \
     X(txn_receipts_not_handed_over, 3, "a move brings the receipts")                               \

@@ -7,6 +7,25 @@
 
 #include "txn/commit/commit.h"
 
+/* The flags that say where a voter stands on the latest part of an attempt.
+ *
+ *     IS_AWAITED  It gets the part, and has not answered.
+ *     IS_DUE      It gets the part, which has yet to be sent to it.
+ *     IS_OUT      No further yes of it counts: it has said no, was not asked, or its answer
+ *                 may be lost.
+ *     IS_SPARE    It has said no for a reason that a new attempt would probably not meet. For
+ *                 example, it was in another epoch, or had already answered a recovery.
+ *     IS_STANDBY  The attempt only reads, and has not needed this voter so far (read_quorum.h). */
+enum {
+    SAID_YES = 1,
+    SAID_NO = 2,
+    IS_OUT = 4,
+    IS_AWAITED = 8,
+    IS_SPARE = 16,
+    IS_DUE = 32,
+    IS_STANDBY = 64,
+};
+
 /* Fill in the voters and groups of `header`, with arrays from `arena`, and set `groups[i]` to the
  * index of the group of access i. Direct writes need no votes, and are left out. The caller must
  * have set `header->only_reads`. Return OUTCOME_DONE, or the reason why the partition `*partition`
@@ -33,7 +52,7 @@ struct txn_order {
 
 /* Return the order of the accesses, allocated from `arena`. */
 struct txn_order txn_plan_order(struct txn_accesses accesses, struct arena *arena);
-/* Return the cost of an access (txn_cost). */
+/* Return the cost of an access (txn_cost). A value that is only read does not count. */
 uint64_t txn_plan_cost(const struct txn_access *access);
 /* Return the *window*: the txn_cost that each large commit of this node may have in flight now, and
  * so the size of its next part. At least one large commit must be running. */

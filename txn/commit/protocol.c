@@ -72,6 +72,7 @@ void txn_protocol_on_vote(struct txn_protocol *protocol, uint16_t from,
                           const struct message *message)
 {
     member_on_response(protocol->env, from, LATENCY_ACK, message->request);
+    member_on_response(protocol->env, from, LATENCY_READ, message->request);
     (void)pending_on_response(protocol->env, from, message);
 }
 

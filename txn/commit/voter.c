@@ -121,6 +121,13 @@ static void on_work(void *context, struct timer *timer)
     }
 }
 
+bool txn_voter_is_working(struct txn_voter *voter, struct attempt_id id)
+{
+    const struct entry *entry = entry_find(&voter->entries, id);
+
+    return entry != NULL && !list_empty(&entry->runnable);
+}
+
 /* Return false if too many answers wait for a sync, as when the disk hangs. Requests that this node
  * need not answer are then dropped, or their answers would fill the memory. */
 static bool has_room_for_answer(const struct txn_voter *voter)

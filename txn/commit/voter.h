@@ -94,6 +94,9 @@ void txn_voter_on_message(struct txn_voter *voter, uint16_t from, const struct m
  * that the voter could issue without waiting, which the caller adds to that message. They are
  * borrowed until the next call. */
 struct bytes txn_voter_learn_first(struct txn_voter *voter, const struct message *learn);
+/* Return true if the voter has interrupted its work on attempt `id` only to let other events pass,
+ * and goes on in the next turn. */
+bool txn_voter_is_working(struct txn_voter *voter, struct attempt_id id);
 /* Record that the decision of attempt `id` is under way, so that the requests at its locks keep
  * waiting. Nothing happens if the attempt has no entry, or a partition of it has no quorum. */
 void txn_voter_note_deciding(struct txn_voter *voter, struct attempt_id id);

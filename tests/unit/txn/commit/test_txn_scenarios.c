@@ -730,10 +730,9 @@ static void a_key_changes_during_the_only_check_of_a_voter(void)
     cast_one_set_of_three();
     run(A, "put y");
     struct rule *write = hold(M(WRITE), "A", "BC");
-    hold(M(TXN_PREPARE), "A", "C");
     cluster->nodes[B].slow_key = key_named('w');
     run(A, "set x");
-    run(A, "mget y w x");
+    run_with(A, "mget y w x", .skips = "C");
     hold(ANY, "C", "A");
     hold(M(READ) | M(WRITE), "B", "A");
     run_with(C, "put y", .skips = "A");
@@ -743,12 +742,33 @@ static void a_key_changes_during_the_only_check_of_a_voter(void)
     pass(15);
 }
 
+/* A has read a SET of x that only B has, and waits for its disk while B checks all keys. y changes
+ * without A, x is still absent for a client, and only then A gets x and checks both. */
+static void a_key_changes_before_the_check_of_the_coordinator(void)
+{
+    cast_one_set_of_three();
+    run(A, "put y");
+    struct rule *write = hold(M(WRITE), "B", "AC");
+    hold(M(TXN_PREPARE), "A", "C");
+    cluster->nodes[A].slow_key = key_named('w');
+    run(B, "set x");
+    struct command *mget = run_with(B, "mget w x y", .is_postponed = true);
+    mget->node = A;
+    commit(mget);
+    run_with(C, "put y", .skips = "A");
+    hold(M(READ), "C", "B");
+    await(cluster, run(C, "get x")->outcome);
+    release(write);
+    txn_cluster_end_slow_read(cluster, A);
+    pass(15);
+}
+
 static void check_an_unsynced_value(void)
 {
     hold(M(WRITE), ALL, "C");
     cluster->nodes[B].stalled = true;
     run(A, "set x");
-    run(A, "mget x y");
+    run_with(A, "mget x y", .skips = "C");
     restart("B");
     cut("A");
     run(B, "get x");
@@ -1097,6 +1117,7 @@ static const struct scenario {
     ROW(txn_no_recheck, a_key_changes_between_two_checks),
     ROW(txn_no_watch, a_key_changes_between_two_checks),
     ROW(txn_no_own_recheck, a_key_changes_after_the_check_of_the_coordinator),
+    ROW(txn_own_watch_begins_late, a_key_changes_before_the_check_of_the_coordinator),
     ROW(txn_one_check_takes_time, a_key_changes_during_the_only_check_of_a_voter),
     ROW(txn_no_receipt, a_job_is_repeated_after_restarts),
     ROW(txn_receipts_not_handed_over, a_job_is_repeated_after_a_move),
