@@ -93,6 +93,15 @@ enum err credential_read_secret(const char *key, const char *path, uint8_t out[O
     return OK;
 }
 
+/* An editor does not show such a space, and `echo WORD > FILE` on Windows writes one. */
+static bool ends_with_space(struct bytes text)
+{
+    const uint8_t *end = text.data + text.size;
+
+    return end[-1] == ' ' || end[-1] == '\t' ||
+           (text.size >= 2 && memcmp(end - 2, "\u00a0", 2) == 0);
+}
+
 enum err credential_read_password(const char *key, const char *path, char out[OPTIONS_TEXT_MAX],
                                   struct buf *error)
 {
@@ -109,6 +118,10 @@ enum err credential_read_password(const char *key, const char *path, char out[OP
         !json_is_utf8((struct bytes){password.bytes, password.size})) {
         buf_printf(error, "%s %s must hold one line of 1 to %d bytes in UTF-8, without a NUL byte",
                    key, path, OPTIONS_TEXT_MAX - 1);
+        return ERR_INVALID;
+    }
+    if (ends_with_space((struct bytes){password.bytes, password.size})) {
+        buf_printf(error, "%s %s: the password ends with a space or a tab; delete it", key, path);
         return ERR_INVALID;
     }
     memcpy(out, password.bytes, password.size);

@@ -13,7 +13,7 @@
 /* Return the value of an environment variable, or NULL if it is unset or empty. This may change the
  * environment, so call it before any thread starts. */
 const char *credential_variable(const char *name);
-/* Read a password, which is one line of UTF-8. */
+/* Read a password, which is one line of UTF-8 that does not end with a space. */
 MUST_CHECK enum err credential_read_password(const char *key, const char *path,
                                              char out[OPTIONS_TEXT_MAX], struct buf *error);
 /* Read the secret of a cluster, which may have any bytes. */

@@ -505,13 +505,18 @@ static enum err resolve_password(struct options *options, struct buf *error)
                                     options->requirepass, error);
 }
 
-static bool are_rules_utf8(const char *text, struct buf *problem)
+static bool are_rules_plain_text(const char *text, struct buf *problem)
 {
     for (unsigned number = 1; *text != '\0'; number++) {
         size_t size = strcspn(text, "\n");
-        if (text[strspn(text, BLANKS)] != '#' &&
-            !json_is_utf8((struct bytes){(const uint8_t *)text, size})) {
+        bool is_rule = text[strspn(text, BLANKS)] != '#';
+        if (is_rule && !json_is_utf8((struct bytes){(const uint8_t *)text, size})) {
             buf_printf(problem, "line %u: %s", number, NOT_UTF8);
+            return false;
+        }
+        /* It looks like the end of a word, but would join the next rule to a password. */
+        if (is_rule && memmem(text, size, "\u00a0", 2) != NULL) {
+            buf_printf(problem, "line %u: replace the no-break space by an ordinary one", number);
             return false;
         }
         text += size + (text[size] != '\0');
@@ -536,7 +541,7 @@ static enum err read_users(struct options *options, struct buf *error)
     struct acl *acl = acl_new(&COMMAND_TABLE, options->requirepass);
     struct buf problem;
     buf_init(&problem, 4096);
-    bool good = are_rules_utf8((const char *)users.data, &problem) &&
+    bool good = are_rules_plain_text((const char *)users.data, &problem) &&
                 acl_load(acl, buf_bytes(&users), &problem);
     if (!good) {
         buf_printf(error, "users-file %s, %.*s", path, (int)problem.size,

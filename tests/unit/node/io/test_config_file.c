@@ -444,6 +444,10 @@ TEST(a_password_file_is_read_whole_through_a_link_or_refused)
     ck_assert_int_eq(read_password(link, "a\nb", 3), ERR_INVALID);
     ck_assert_int_eq(read_password(link, "a\rb", 3), ERR_INVALID);
     ck_assert_int_eq(read_password(link, "\xe4", 1), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "a \r\n", 4), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "\t", 1), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "a\u00a0\n", 4), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "a\u00e0\n", 4), OK);
     ck_assert_int_eq(read_password(link, "\xef\xbb\xbf'x'\r\n", 8), OK);
     ck_assert_str_eq(options.requirepass, "'x'");
     memset(longest, 'x', sizeof(longest));
@@ -455,9 +459,9 @@ TEST(a_password_file_is_read_whole_through_a_link_or_refused)
 
 TEST(an_error_in_the_users_file_shows_no_password)
 {
-    static const char *const LINES[] = {"user a on hunter2", "user a on <hunter2",
+    static const char *const LINES[] = {"user a on hunter2",        "user a on <hunter2",
                                         "user a >x it's': hunter2", "user a (hunter2",
-                                        "user a on #hunter2"};
+                                        "user a on #hunter2",       "user a on >hunter2\u00a0~*"};
 
     for (size_t i = 0; i < ARRAY_COUNT(LINES); i++) {
         given();
