@@ -110,6 +110,11 @@ def dump_and_restore(client):
     yield call("OK", "RESTORE", client.own_name("restored"), 0, payload, "REPLACE")
 
 
+def sortable(scale):
+    """Kvrocks sorts at most 512 elements."""
+    return all_elements(scale._replace(many=min(scale.many, 500)))
+
+
 KEYS = [
     Workload("EXISTS", several_keys, lambda client: call(client.count, "EXISTS", *client.own_keys("string"))),
     Workload("EXPIRE", values, lambda client: call(1, "EXPIRE", client.key("string.ttl"), lifetime_s())),
@@ -118,7 +123,7 @@ KEYS = [
     Workload("SADD, UNLINK", all_elements, create_and_unlink, deletes=True),
     Workload("RENAME twice", all_elements, rename, deletes=True),
     Workload("DUMP, RESTORE", all_elements, dump_and_restore, deletes=True),
-    Workload("SORT", all_elements, lambda client: call(members(client.size), "SORT", client.key("set"), "ALPHA")),
+    Workload("SORT", sortable, lambda client: call(members(client.size), "SORT", client.key("set"), "ALPHA")),
 ]
 
 
