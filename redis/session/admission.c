@@ -156,6 +156,12 @@ static void enqueue(struct session *session, unsigned queue)
     if (!list_empty(&session->admission.link)) {
         return;
     }
+    /* Grants hold a place only in the queue that gave them. They would otherwise put each newcomer
+     * before the sessions that wait in this one. An overload ends such a wait by shedding. */
+    if (queue != session->admission.queue &&
+        !overload_is_active(&user->queues[queue].overload, session->clients->now.ns)) {
+        session->admission.grants = 0;
+    }
     insert(&user->queues[queue], session);
     session->admission.account = session->account;
     session->admission.queue = queue;

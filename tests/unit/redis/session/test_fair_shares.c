@@ -478,6 +478,56 @@ TEST(the_connections_of_a_user_share_its_requests_per_second)
 }
 END_TEST
 
+/* Each request waits for a token first, and then for the window. */
+TEST(requests_that_have_waited_for_the_limit_enter_a_full_window_in_their_order)
+{
+    enum { WINDOW = 4, RATE = 10, LATE = HEAVY + RATE, LATE_END = LATE + 3 };
+    struct fake *fake = fake_new(1);
+
+    fake->options.admitted_requests_max = WINDOW;
+    add_users(fake);
+    expect(fake, "ACL SETUSER heavy max-requests-per-second=10", "+OK\r\n");
+    for (uint64_t client = HEAVY; client < LATE_END; client++) {
+        fake->later = client >= LATE - WINDOW;
+        send_gets(fake, client, 1);
+    }
+    for (uint64_t client = LATE; client < LATE_END; client++) {
+        pass(fake, NS_PER_SECOND / RATE);
+    }
+    for (uint64_t next = LATE; next < LATE_END;) {
+        fake_answer(fake, 0);
+        for (uint64_t later = next + 1; later < LATE_END; later++) {
+            ck_assert_str_eq(fake_read(fake, later), "");
+        }
+        next += strlen(fake_read(fake, next)) > 0;
+    }
+    fake_free(fake);
+}
+END_TEST
+
+/* While another user is active, the first request of each pipeline gets grants for the second. */
+TEST(the_ends_of_pipelines_do_not_overtake_a_single_request)
+{
+    enum { WINDOW = 4, SINGLE = HEAVY_END - 1 };
+    struct fake *fake = fake_new(1);
+
+    fake->options.admitted_requests_max = WINDOW;
+    add_users(fake);
+    expect_of(fake, LIGHT, "GET k", "$-1\r\n");
+    fake->later = true;
+    for (uint64_t client = HEAVY; client < SINGLE; client++) {
+        send_gets(fake, client, 2);
+    }
+    fake_answer(fake, 0);
+    send_gets(fake, SINGLE, 1);
+    for (unsigned i = 0; i < 3 * WINDOW; i++) {
+        fake_answer(fake, 0);
+    }
+    ck_assert_str_eq(fake_read(fake, SINGLE), "$-1\r\n");
+    fake_free(fake);
+}
+END_TEST
+
 TEST(a_connection_beyond_the_limit_of_its_user_is_refused)
 {
     static const char FULL[] =
@@ -555,6 +605,8 @@ UNIT_MAIN(a_lone_user_gets_the_whole_window_and_another_user_still_starts_at_onc
           the_time_of_scripts_is_learned, the_cost_of_large_replies_is_learned,
           blocked_clients_are_no_work_in_flight, a_user_can_be_deleted_while_it_waits,
           the_connections_of_a_user_share_its_requests_per_second,
+          requests_that_have_waited_for_the_limit_enter_a_full_window_in_their_order,
+          the_ends_of_pipelines_do_not_overtake_a_single_request,
           a_connection_beyond_the_limit_of_its_user_is_refused,
           the_limits_of_default_do_not_keep_other_users_from_logging_in,
           only_rf_users_shows_the_limits)
