@@ -206,6 +206,37 @@ TEST(a_no_brings_in_a_standby_at_once)
     txn_cluster_free(cluster);
 }
 
+static enum fate park_prepares(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    enum fate fate = count_prepares(cluster, e);
+
+    return e->message->type == MESSAGE_TXN_PREPARE ? FATE_PARK : fate;
+}
+
+/* C is behind, and says no after 4 ms. B is asked then, and may take twice as long. */
+TEST(the_time_of_a_standby_begins_when_it_is_asked)
+{
+    for (unsigned standby_ms = 8; standby_ms <= 10; standby_ms += 2) {
+        struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+        begin_counting(cluster);
+        cluster->filter = c_misses_writes;
+        ck_assert(set(cluster, A, "x", "1")->ok);
+        const struct txn_access access = reads(cluster, A, "x");
+        env_of(cluster, A)->members[B].is_withdrawn = true; /* It is chosen last. */
+        cluster->filter = park_prepares;
+        const struct outcome_of *txn = txn_cluster_commit(cluster, A, &access, 1);
+        txn_cluster_run(cluster, 4);
+        ck_assert_uint_eq(prepares.counts[B], 0);
+        txn_cluster_deliver_parked(cluster);
+        ck_assert_uint_eq(prepares.counts[B], 1);
+        txn_cluster_run(cluster, standby_ms);
+        txn_cluster_deliver_parked(cluster);
+        ck_assert(txn->done);
+        ck_assert(txn->ok == (standby_ms == 8));
+        txn_cluster_free(cluster);
+    }
+}
+
 TEST(a_voter_that_is_lost_or_overdue_is_replaced)
 {
     for (unsigned is_lost = 0; is_lost < 2; is_lost++) {
@@ -319,6 +350,7 @@ TEST(only_the_values_of_written_keys_make_a_commit_large)
 UNIT_MAIN(one_other_voter_gets_one_message_for_each_part,
           a_quorum_of_every_size_is_asked_and_no_more, each_replica_set_is_asked_for_its_own_quorum,
           a_moving_partition_needs_a_quorum_of_both_sets, a_no_brings_in_a_standby_at_once,
+          the_time_of_a_standby_begins_when_it_is_asked,
           a_voter_that_is_lost_or_overdue_is_replaced,
           a_voter_that_hangs_after_the_first_round_makes_the_attempt_start_over,
           a_hung_voter_is_avoided_until_a_probe_finds_it_again,
