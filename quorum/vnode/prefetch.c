@@ -15,6 +15,7 @@ static void prefetch_partition(const struct vnode_layer *layer, struct bytes key
     __builtin_prefetch(&env->replicas[partition].epoch);
     __builtin_prefetch(&env->replica_sets[partition]);
     __builtin_prefetch(&env->replica_sets[partition].new);
+    __builtin_prefetch(&vnode->lags);
     __builtin_prefetch(&vnode->transfer);
     __builtin_prefetch(&vnode->peers_excluded);
     __builtin_prefetch(&layer->health.partitions[partition].loss);
@@ -23,7 +24,7 @@ static void prefetch_partition(const struct vnode_layer *layer, struct bytes key
         &layer->store.generations[partition][MIN(key_database(key), KEY_DATABASE_ALL)]);
 }
 
-/* The cache and the table of locks have the same hash function. */
+/* The cache, the loads and the table of locks have the same hash function. */
 void prefetch_to_read(const struct vnode_layer *layer, const struct bytes *keys, uint32_t count)
 {
     const struct cache *cache = &layer->store.cache;
@@ -35,7 +36,7 @@ void prefetch_to_read(const struct vnode_layer *layer, const struct bytes *keys,
     }
     for (uint32_t i = 0; i < count; i++) {
         hashes[i] = cache_hash(cache, keys[i]);
-        cache_prefetch_slot(cache, hashes[i]);
+        store_prefetch(&layer->store, hashes[i]);
         map_prefetch(&layer->locks.by_key, hashes[i]);
         prefetch_partition(layer, keys[i]);
     }

@@ -98,11 +98,12 @@ static bool has_writes_of(const struct vnodes *vnodes, uint16_t partition, unsig
     if (!replica_is_ready(vnodes, partition, replica) || !vnode->report_valid[replica]) {
         return false;
     }
-    bool covers = dotset_covers(&vnode->vector, &vnode->reports[replica]);
-    if (env->now.ns - member->live_since_ns >= steady_ns) {
-        return covers || !vnode->lags; /* Writes that are merely in flight do not count. */
+    bool is_steady = env->now.ns - member->live_since_ns >= steady_ns;
+    if (is_steady && !vnode->lags) {
+        return true; /* Writes that are merely in flight do not count. */
     }
-    return covers && vnode->report_ns[replica] >= member->live_since_ns;
+    return (is_steady || vnode->report_ns[replica] >= member->live_since_ns) &&
+           dotset_covers(&vnode->vector, &vnode->reports[replica]);
 }
 
 bool settling_needs_tombstone(const struct vnodes *vnodes, uint16_t partition)

@@ -20,9 +20,10 @@
 
 /* One disk read in flight, with its waiters. */
 struct load {
+    /* The upper half is that of the key's hash, so one map finds a load by its id and by its key.
+     * The lower half is a serial number. */
     uint64_t id;
-    uint64_t key_hash;
-    struct load *hash_next; /* The next load with the same hash. */
+    struct load *hash_next; /* The next load with the same upper half. */
     struct load_waiter *first, **last;
     size_t waiters_count;
     struct buf metadata; /* If not empty, the payload of this metadata is being read. */
@@ -31,23 +32,36 @@ struct load {
     uint8_t key[];
 };
 
+/* Return the key in `store->loads` for the id of a load, or for the hash of its key. */
+static uint64_t chain_of(uint64_t id_or_hash)
+{
+    return id_or_hash >> 32;
+}
+
+static void load_drop(struct load *load)
+{
+    for (struct load_waiter *waiter = load->first; waiter != NULL;) {
+        struct load_waiter *next = waiter->next;
+        if (waiter->message != NULL) {
+            arena_release(&waiter->arena);
+        }
+        mem_free(waiter);
+        waiter = next;
+    }
+    buf_release(&load->metadata);
+    mem_free(load);
+}
+
 void store_release(struct store *store)
 {
-    MAP_FOR (i, &store->loads_by_id) {
-        struct load *load = store->loads_by_id.slots[i].value;
-        for (struct load_waiter *waiter = load->first; waiter != NULL;) {
-            struct load_waiter *next = waiter->next;
-            if (waiter->message != NULL) {
-                arena_release(&waiter->arena);
-            }
-            mem_free(waiter);
-            waiter = next;
+    MAP_FOR (i, &store->loads) {
+        for (struct load *load = store->loads.slots[i].value; load != NULL;) {
+            struct load *next = load->hash_next;
+            load_drop(load);
+            load = next;
         }
-        buf_release(&load->metadata);
-        mem_free(load);
     }
-    map_release(&store->loads_by_id);
-    map_release(&store->loads_by_key);
+    map_release(&store->loads);
     preloads_release(&store->preloads);
     cache_release(&store->cache);
     mem_free(store->generations);
@@ -72,8 +86,7 @@ void store_init(struct store *store, struct health *health)
     store->partitions =
         mem_alloc_zero(store->env->options.partitions_count, sizeof(store->partitions[0]));
     buf_init(&store->scratch, SIZE_MAX);
-    map_init(&store->loads_by_id);
-    map_init(&store->loads_by_key);
+    map_init(&store->loads);
     preloads_init(&store->preloads);
 }
 
@@ -162,7 +175,7 @@ bool store_is_hidden(const struct store *store, uint16_t partition)
 
 static struct load *load_find(struct store *store, struct bytes key, uint64_t hash)
 {
-    struct load *load = map_get(&store->loads_by_key, hash);
+    struct load *load = map_get(&store->loads, chain_of(hash));
 
     while (load != NULL &&
            (load->key_size != key.size || memcmp(load->key, key.data, key.size) != 0)) {
@@ -171,12 +184,30 @@ static struct load *load_find(struct store *store, struct bytes key, uint64_t ha
     return load;
 }
 
+static struct load *load_find_id(const struct store *store, uint64_t id)
+{
+    struct load *load = map_get(&store->loads, chain_of(id));
+
+    while (load != NULL && load->id != id) {
+        load = load->hash_next;
+    }
+    return load;
+}
+
+void store_prefetch(const struct store *store, uint64_t hash)
+{
+    cache_prefetch_slot(&store->cache, hash);
+    map_prefetch(&store->loads, chain_of(hash));
+}
+
 void store_for_each_loading(const struct store *store,
                             void (*visit)(void *context, struct bytes key), void *context)
 {
-    MAP_FOR (i, &store->loads_by_id) {
-        const struct load *load = store->loads_by_id.slots[i].value;
-        visit(context, (struct bytes){load->key, load->key_size});
+    MAP_FOR (i, &store->loads) {
+        for (const struct load *load = store->loads.slots[i].value; load != NULL;
+             load = load->hash_next) {
+            visit(context, (struct bytes){load->key, load->key_size});
+        }
     }
 }
 
@@ -242,7 +273,7 @@ static void load_read_payload(struct store *store, struct load *load, struct byt
 static void load_on_durable(void *context, const struct durable_waiter *waiter)
 {
     struct store *store = context;
-    const struct load *load = map_get(&store->loads_by_id, waiter->id);
+    const struct load *load = load_find_id(store, waiter->id);
 
     ASSERT(load != NULL);
     load_read(store, load);
@@ -261,8 +292,9 @@ static void load_start(struct store *store, struct bytes key, const struct cache
         return;
     }
     load = mem_alloc(sizeof(*load) + key.size);
-    load->id = ++store->load_next;
-    load->key_hash = hash;
+    do { /* The serial number can wrap around while a read hangs. */
+        load->id = chain_of(hash) << 32 | ++store->load_next;
+    } while (load_find_id(store, load->id) != NULL);
     load->first = NULL;
     load->last = &load->first;
     load->waiters_count = 0;
@@ -270,8 +302,7 @@ static void load_start(struct store *store, struct bytes key, const struct cache
     load->generation = generation_of(store, key);
     load->key_size = key.size;
     memcpy(load->key, key.data, key.size);
-    load->hash_next = map_set(&store->loads_by_key, hash, load);
-    (void)map_set(&store->loads_by_id, load->id, load);
+    load->hash_next = map_set(&store->loads, chain_of(hash), load);
     env->stats.records_read++;
     load_add_waiter(store, load, waiter);
     if (entry != NULL) { /* A payload leaves the cache only when it is durable. */
@@ -291,7 +322,7 @@ static void load_start(struct store *store, struct bytes key, const struct cache
 
 static void load_unlink(struct store *store, struct load *load)
 {
-    struct load *head = map_remove(&store->loads_by_key, load->key_hash);
+    struct load *head = map_remove(&store->loads, chain_of(load->id));
 
     ASSERT(head != NULL);
     ASSERT(store->loads_count >= load->waiters_count);
@@ -305,11 +336,10 @@ static void load_unlink(struct store *store, struct load *load)
         at->hash_next = load->hash_next;
     }
     if (head != NULL) {
-        (void)map_set(&store->loads_by_key, load->key_hash, head);
+        (void)map_set(&store->loads, chain_of(load->id), head);
     }
-    (void)map_remove(&store->loads_by_id, load->id);
     store->loads_count -= load->waiters_count;
-    ASSERT(store->loads_count >= store->loads_by_id.count);
+    ASSERT(store->loads_count >= store->loads.count);
 }
 
 /* Return the time in units of about a second. */
@@ -720,7 +750,7 @@ static enum err load_on_payload(struct store *store, const struct load *load, st
 void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record)
 {
     struct env *env = store->env;
-    struct load *load = map_get(&store->loads_by_id, id);
+    struct load *load = load_find_id(store, id);
 
     if (load == NULL) {
         return;

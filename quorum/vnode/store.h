@@ -97,8 +97,8 @@ struct store {
     uint32_t (*generations)[KEY_DATABASE_ALL + 1];
     struct store_partition *partitions;
     struct buf scratch; /* The record that is being encoded. */
-    struct map loads_by_id, loads_by_key;
-    uint64_t load_next;
+    struct map loads;   /* Chains of struct load, by the upper half of the hash of their keys. */
+    uint32_t load_next;
     size_t loads_count;
     uint64_t large_bytes_read;
     struct preloads preloads;
@@ -120,6 +120,8 @@ enum load_result store_load(struct store *store, struct bytes key, struct load_w
                             struct object *object, uint64_t *sequence);
 /* Start a disk read of `key` and register `waiter`. Return false instead if the key is cached. */
 bool store_start_load(struct store *store, struct bytes key, const struct load_waiter *waiter);
+/* Prefetch the memory that a load of the key with this cache_hash touches first. */
+void store_prefetch(const struct store *store, uint64_t hash);
 /* Load a cached record like store_load. Return false on a miss, without reading the disk. */
 bool store_peek_for(struct store *store, struct bytes key, enum load_need need,
                     struct object *object, uint64_t *sequence);

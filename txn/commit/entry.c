@@ -253,8 +253,7 @@ const struct attempt_item *entry_part_item(const struct entry_part *part, uint32
     const uint8_t *start = part->reads[position - part->written_count].encoded;
     size_t size = part->encoded.size - (size_t)(start - part->encoded.data);
     struct reader in = reader_of((struct bytes){start, size});
-    bool is_valid = attempt_item_decode(&in, scratch);
-    ASSERT(is_valid); /* entry_part_decode has checked it. */
+    attempt_item_decode_verified(&in, scratch); /* entry_part_decode has checked it. */
     return scratch;
 }
 

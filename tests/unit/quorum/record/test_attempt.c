@@ -115,6 +115,9 @@ TEST(a_header_and_an_item_are_decoded_as_they_were_encoded)
         ck_assert(bytes_equal(encode_item(&decoded), encode_item(&items[i])));
         ck_assert(bytes_equal(decoded.version.payload, BYTES_LITERAL("value")));
         ck_assert_int_eq(rank_compare(rank_of(&decoded.version), rank_of(&items[i].version)), 0);
+        in = reader_of(encode_item(&items[i]));
+        attempt_item_decode_verified(&in, &decoded);
+        ck_assert(reader_done(&in) && bytes_equal(encode_item(&decoded), encode_item(&items[i])));
     }
     ck_assert_uint_eq(decoded.job.end, 6);
 }

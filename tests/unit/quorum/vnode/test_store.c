@@ -92,6 +92,74 @@ TEST(concurrent_loads_share_one_disk_read_and_finish_in_order)
     fixture_release(&fixture);
 }
 
+static struct bytes numbered_key(uint32_t number)
+{
+    uint8_t name[sizeof(number)];
+
+    be32_set(name, number);
+    return key_encode(&fixture.arena, 0, (struct bytes){name, sizeof(name)});
+}
+
+/* Find two keys whose hashes have the same upper half, which takes about 80,000 tries. */
+static void find_colliding_keys(struct bytes keys[2])
+{
+    const struct bytes *earlier = NULL;
+    struct map seen;
+
+    map_init(&seen);
+    for (uint32_t number = 0; earlier == NULL; number++) {
+        keys[1] = numbered_key(number);
+        earlier = map_set(&seen, cache_hash(&store->cache, keys[1]) >> 32,
+                          arena_copy(&fixture.arena, &keys[1], sizeof(keys[1])));
+    }
+    keys[0] = *earlier;
+    map_release(&seen);
+}
+
+static void count_key(void *count, struct bytes key)
+{
+    (void)key;
+    ++*(unsigned *)count;
+}
+
+/* Start the loads of two keys that share an entry of the map, with the same serial number. */
+static void start_colliding_loads(struct bytes keys[2], uint64_t ids[2])
+{
+    unsigned count = 0;
+
+    find_colliding_keys(keys);
+    for (unsigned i = 0; i < 2; i++) {
+        store->load_next = UINT32_MAX;
+        ck_assert(
+            store_start_load(store, keys[i], &(struct load_waiter){.on_load = on_load, .id = i}));
+        ids[i] = fixture.read_id;
+    }
+    ck_assert_uint_eq(store->loads.count, 1);
+    store_for_each_loading(store, count_key, &count);
+    ck_assert_uint_eq(count, 2);
+}
+
+TEST(loads_whose_keys_collide_get_their_own_results)
+{
+    for (unsigned first = 0; first < 2; first++) {
+        struct bytes keys[2];
+        uint64_t ids[2];
+
+        begin();
+        start_colliding_loads(keys, ids);
+        for (unsigned repeat = 0; repeat < 2; repeat++) { /* The second result is ignored. */
+            store_on_read(store, ids[first], ERR_NOT_FOUND, (struct bytes){NULL, 0});
+            ck_assert(calls_count == 1 && calls[0].id == first);
+            ck_assert(!store_is_loading(store, keys[first]));
+            ck_assert(store_is_loading(store, keys[1 - first]));
+        }
+        store_on_read(store, ids[1 - first], ERR_NOT_FOUND, (struct bytes){NULL, 0});
+        ck_assert(calls_count == 2 && calls[1].id == 1 - first);
+        ck_assert_uint_eq(store->loads.count, 0);
+        fixture_release(&fixture);
+    }
+}
+
 TEST(a_read_waits_until_a_write_past_the_cache_is_durable)
 {
     begin();
@@ -368,6 +436,7 @@ TEST(a_write_in_the_batch_that_voids_the_log_is_known_to_be_stored)
 
 UNIT_MAIN(a_write_in_the_batch_that_voids_the_log_is_known_to_be_stored,
           concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_of_a_key_is_cached,
+          loads_whose_keys_collide_get_their_own_results,
           a_read_waits_until_a_write_past_the_cache_is_durable,
           a_hidden_record_is_absent_and_a_read_from_before_is_repeated,
           a_record_that_is_damaged_while_it_is_cached_is_not_served,

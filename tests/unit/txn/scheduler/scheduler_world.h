@@ -95,7 +95,9 @@ static struct {
     size_t output_padding;
     struct bytes letter_keys[256];
     bool slow_reads, loses_results, lacks_fibers;
-    bool reads_ahead;     /* txn_read_ahead begins a lookup. */
+    bool reads_ahead;                             /* txn_read_ahead begins a lookup. */
+    const uint8_t *prefetched[PREFETCH_KEYS_MAX]; /* The keys of the latest txn_prefetch. */
+    unsigned prefetched_lookups;                  /* The calls of txn_read_ahead for those. */
     uint64_t cached_ns;   /* From this time on, no read is slow; 0: never. */
     unsigned read_ms;     /* What a slow read takes beyond one tick. */
     unsigned work_ms;     /* What each call of a program adds to the clock. */
@@ -186,13 +188,19 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
 
 void txn_prefetch(const struct txn_protocol *protocol, const struct bytes *keys, uint32_t count)
 {
-    (void)protocol, (void)keys;
+    (void)protocol;
     ck_assert_uint_le(count, PREFETCH_KEYS_MAX);
+    for (uint32_t i = 0; i < PREFETCH_KEYS_MAX; i++) {
+        world.prefetched[i] = i < count ? keys[i].data : NULL;
+    }
 }
 
 bool txn_read_ahead(struct txn_protocol *protocol, struct bytes key)
 {
-    (void)protocol, (void)key;
+    (void)protocol;
+    for (uint32_t i = 0; i < PREFETCH_KEYS_MAX; i++) {
+        world.prefetched_lookups += world.prefetched[i] == key.data;
+    }
     if (world.reads_ahead) {
         world.cached_ns = world.now_ns + 1 + world.read_ms * NS_PER_MS;
     }

@@ -200,6 +200,16 @@ TEST(only_the_first_of_the_keys_that_are_looked_up_together_needs_a_request)
     world_release();
 }
 
+TEST(the_memory_of_each_key_is_prefetched_before_its_lookup)
+{
+    world_init(3);
+    world.slow_reads = world.reads_ahead = true;
+    start(0, "iabcdefghijklmnopqrst");
+    assert_all_done();
+    ck_assert_uint_eq(world.prefetched_lookups, 19); /* The first key gets a request. */
+    world_release();
+}
+
 /* Only a request can pass to another replica, so none may wait for the first. */
 TEST(the_keys_whose_lookup_is_slow_get_their_requests_at_once)
 {
@@ -1037,6 +1047,7 @@ UNIT_MAIN(
     a_retry_loads_the_undeclared_keys_in_parallel,
     only_the_first_of_the_keys_that_are_looked_up_together_needs_a_request,
     the_keys_whose_lookup_is_slow_get_their_requests_at_once,
+    the_memory_of_each_key_is_prefetched_before_its_lookup,
     the_keys_that_a_retry_loads_in_advance_do_not_exceed_its_limits,
     a_stream_keeps_its_order_while_its_route_changes,
     a_transaction_commits_beside_a_stream_of_plain_writes,
