@@ -57,7 +57,7 @@ struct anti_entropy_round {
 enum {
     ROUND_SEGMENTS_MAX = 128 * 1024,       /* Dot log segments. */
     ROUND_BLOCKS_MAX = 8192,               /* Blocks of the log archive. */
-    ROUND_TOMBSTONES_MAX = 8192,           /* Keys that may hold a tombstone. */
+    ROUND_TOMBSTONES_MAX = 8192,           /* Keys whose tombstones must stay. */
     ROUND_LOG_BYTES_MAX = 4 * 1024 * 1024, /* Bytes of dot log entries, unless memory is short. */
 };
 

@@ -61,13 +61,22 @@ static bool find_partition(struct tombstone_pass *pass)
     return false;
 }
 
-/* Examine up to `keys_max` keys of the current partition, and return their number. */
+/* Examine up to `keys_max` keys of the current partition, and return their number.
+ *
+ * A key leaves the queue only once for each delete, so the limit of the pass counts only the keys
+ * that are queued again. A limit on all keys would let faster deletes fill the queues, and their
+ * records would leave the cache before their visit. While the store stalls writes, all keys count.
+ */
 static uint32_t examine(struct tombstone_pass *pass, uint32_t keys_max)
 {
-    uint32_t budget = MIN(keys_max, MIN(pass->keys_left, pass->partition_keys_left));
+    const struct vnode *partition = &pass->sweep->vnodes->partitions[pass->partition];
+    uint32_t queued_count = partition->tombstones_count;
+    uint32_t budget = MIN(keys_max, pass->partition_keys_left);
     uint32_t count = tombstone_gc(pass->sweep, pass->partition, budget);
+    uint32_t requeued_count = partition->tombstones_count + count - queued_count;
+    uint32_t cost = pass->sweep->env->write_stall == WRITE_STALL_NONE ? requeued_count : count;
 
-    pass->keys_left -= count;
+    pass->keys_left -= MIN(cost, pass->keys_left);
     pass->partition_keys_left -= count;
     if (count < budget) { /* The other tombstones are too recent. */
         pass->partition_keys_left = 0;

@@ -17,8 +17,8 @@ struct tombstone_pass {
 
 /* Initialize an idle pass, which must not move afterwards. `sweep` must outlive it. */
 void tombstone_pass_init(struct tombstone_pass *pass, struct sweep *sweep);
-/* Begin a pass that examines up to `keys_max` keys. It replaces the previous pass, and continues
- * where that has stopped. */
+/* Begin a pass, which ends early once it has queued `keys_max` keys again. It replaces the previous
+ * pass, and continues where that has stopped. */
 void tombstone_pass_begin(struct tombstone_pass *pass, uint32_t keys_max);
 
 /* Examine up to `budget` keys of a partition that may hold a tombstone, and return their number. A

@@ -10,7 +10,11 @@
 #include "ring/slot.h"
 
 /* The journal is limited to a share of `write-buffer-bytes`, like the write-ahead log that a start
- * replays. A checkpoint has at most 1 MB, and usually 400 KB. */
+ * replays. The pages of a checkpoint have at most 1 MB, and usually 400 KB.
+ *
+ * The first record also lists the queued tombstones, which can take many times that share. The
+ * limit therefore counts only the bytes by which the later records exceed the first. Otherwise each
+ * few thousand deletes would write the whole queue again. */
 enum {
     WRITE_BUFFER_DIVISOR = 8,
     SIZE_PER_RECORD = 256, /* The journal has at most one record for this many bytes. */
@@ -240,10 +244,22 @@ static void put_record(struct journal *journal, uint32_t index, const struct byt
 bool journal_is_full(const struct journal *journal)
 {
     uint64_t size_max = journal->commit->env->config->write_buffer_bytes / WRITE_BUFFER_DIVISOR;
+    int64_t excess = (int64_t)(journal->size + journal->entries.size);
+    bool is_over_limit = excess > (int64_t)size_max || journal->count >= size_max / SIZE_PER_RECORD;
 
     return journal->entries.size > 1 &&
-           (journal->size + journal->entries.size > size_max ||
-            journal->count >= MIN(size_max / SIZE_PER_RECORD, (uint64_t)RECORDS_MAX));
+           ((excess > 0 && is_over_limit) || journal->count >= RECORDS_MAX);
+}
+
+/* Account for the next record of the current generation. */
+static void count_record(struct journal *journal, size_t size)
+{
+    if (journal->count == 0) {
+        journal->size -= size;
+    } else {
+        journal->size += size;
+    }
+    journal->count++;
 }
 
 void journal_write(struct journal *journal)
@@ -255,8 +271,7 @@ void journal_write(struct journal *journal)
     journal->entries.data[0] = journal->generation;
     const struct bytes record = buf_bytes(&journal->entries);
     put_record(journal, journal->count, &record);
-    journal->size += journal->count > 0 ? record.size : 0;
-    journal->count++;
+    count_record(journal, record.size);
     journal->stored_count = MAX(journal->stored_count, journal->count);
     clear_entries(journal);
 }
@@ -309,8 +324,9 @@ enum err journal_recover(struct journal *journal, uint16_t index, struct bytes r
     }
     journal->stored_count++;
     journal->may_name_keys = true;
-    journal->count += is_current;
-    journal->size += is_current && index > 0 ? record.size : 0;
+    if (is_current) {
+        count_record(journal, record.size);
+    }
     *entries = (struct bytes){record.data + 1, is_current ? record.size - 1 : 0};
     return OK;
 }

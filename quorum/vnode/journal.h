@@ -70,7 +70,7 @@ struct journal {
     uint8_t generation;
     uint32_t count;        /* The records of this generation. */
     uint32_t stored_count; /* The records on the disk, including those of the last generation. */
-    uint64_t size;         /* The bytes of this generation, without its first record. */
+    uint64_t size;         /* The bytes of its later records minus its first, modulo 2^64. */
     bool may_name_keys;    /* A stored record may contain the name of a key. */
 };
 

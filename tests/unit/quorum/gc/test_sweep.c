@@ -548,6 +548,96 @@ TEST(queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once)
     txn_cluster_free(cluster);
 }
 
+enum { QUEUED_KEYS = 600, PASS_KEYS = 256, PASS_MS = 20 };
+
+/* Return a cluster whose first node has QUEUED_KEYS old tombstones, and runs no further round. With
+ * three nodes, the last one has missed the deletes. */
+static struct txn_cluster *cluster_with_queued_tombstones(uint8_t count)
+{
+    struct txn_cluster *cluster = cluster_of(count);
+
+    set_keys(cluster, 0, QUEUED_KEYS, 0);
+    txn_cluster_run(cluster, SETTLE_MS);
+    cluster->config.anti_entropy_interval_ms = MS_PER_HOUR;
+    txn_cluster_run(cluster, SETTLE_MS);
+    if (count > C) {
+        txn_cluster_filter(cluster, cut_off_c);
+        txn_cluster_set_reach(cluster, C, REACH_DOWN);
+    }
+    delete_keys(cluster, 0, QUEUED_KEYS);
+    txn_cluster_run(cluster, SETTLE_MS + TOMBSTONE_MS);
+    set_keys(cluster, QUEUED_KEYS, QUEUED_KEYS + 1, 0); /* This advances the hybrid clock. */
+    ck_assert_uint_eq(env_of(cluster)->stats.tombstones_collected, 0);
+    return cluster;
+}
+
+/* Run a pass that is limited to PASS_KEYS, and return how many keys it has not examined. */
+static uint32_t run_pass(struct txn_cluster *cluster)
+{
+    struct tombstone_pass *pass = &cluster->nodes[A].keyspace->anti_entropy.tombstones;
+
+    tombstone_pass_begin(pass, PASS_KEYS);
+    txn_cluster_run(cluster, PASS_MS);
+    return pass->partition_keys_left;
+}
+
+TEST(collected_tombstones_do_not_count_toward_the_limit_of_a_pass)
+{
+    struct txn_cluster *cluster = cluster_with_queued_tombstones(1);
+
+    ck_assert_uint_eq(run_pass(cluster), 0);
+    ck_assert_uint_eq(env_of(cluster)->stats.tombstones_collected, QUEUED_KEYS);
+    txn_cluster_free(cluster);
+}
+
+TEST(tombstones_that_must_stay_count_toward_the_limit_of_a_pass)
+{
+    struct txn_cluster *cluster = cluster_with_queued_tombstones(3);
+
+    ck_assert_uint_eq(run_pass(cluster), QUEUED_KEYS - PASS_KEYS);
+    ck_assert_uint_eq(env_of(cluster)->stats.tombstones_collected, 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(all_tombstones_count_toward_the_limit_while_the_store_stalls_writes)
+{
+    struct txn_cluster *cluster = cluster_with_queued_tombstones(1);
+
+    write_stall_set(&cluster->nodes[A].keyspace->env, WRITE_STALL_DELAYED);
+    ck_assert_uint_eq(run_pass(cluster), QUEUED_KEYS - PASS_KEYS);
+    ck_assert_uint_eq(env_of(cluster)->stats.tombstones_collected, PASS_KEYS);
+    txn_cluster_free(cluster);
+}
+
+/* Set the keys [0, count) of a cluster whose journal has a limit of 1 KB, or delete them. Return
+ * the number of checkpoints that this causes. */
+static unsigned count_checkpoints(struct txn_cluster *cluster, unsigned count, uint8_t kind)
+{
+    const struct journal *journal = &cluster->nodes[A].keyspace->vnode.vnodes.journal;
+    uint8_t generation = journal->generation;
+
+    cluster->config.write_buffer_bytes = 8 * 1024;
+    for (unsigned i = 0; i < count; i++) {
+        run_op(cluster, (struct op){.kind = kind, .key = key_of(cluster, 0, i)});
+    }
+    return (uint8_t)(journal->generation - generation);
+}
+
+TEST(checkpoints_become_rarer_as_the_queue_of_tombstones_grows)
+{
+    struct txn_cluster *cluster = cluster_of(1);
+
+    ck_assert_uint_gt(count_checkpoints(cluster, QUEUED_KEYS, OP_SET), 100);
+    unsigned count = count_checkpoints(cluster, QUEUED_KEYS, OP_DEL);
+    ck_assert_uint_gt(count, 5);
+    ck_assert_uint_lt(count, 20);
+
+    txn_cluster_restart(cluster, A);
+    txn_cluster_run(cluster, 2 * SETTLE_MS + TOMBSTONE_MS);
+    ck_assert_uint_eq(cluster->nodes[A].records_count, 0);
+    txn_cluster_free(cluster);
+}
+
 UNIT_MAIN(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round,
           an_expired_key_costs_a_bounded_number_of_reads,
           queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once,
@@ -567,4 +657,8 @@ UNIT_MAIN(tombstones_that_wait_for_a_replica_are_not_examined_in_every_round,
           the_sweep_of_a_flush_is_throttled_until_the_clients_leave,
           the_sweep_of_a_flush_is_urgent_on_a_full_disk,
           the_sweep_of_a_flush_is_urgent_during_an_undo, a_flush_reads_its_own_database_once,
-          the_tombstone_queue_shrinks_once_it_is_empty)
+          the_tombstone_queue_shrinks_once_it_is_empty,
+          collected_tombstones_do_not_count_toward_the_limit_of_a_pass,
+          tombstones_that_must_stay_count_toward_the_limit_of_a_pass,
+          all_tombstones_count_toward_the_limit_while_the_store_stalls_writes,
+          checkpoints_become_rarer_as_the_queue_of_tombstones_grows)
