@@ -84,6 +84,9 @@ function(wrap_calls library)
 endfunction()
 wrap_calls(rf_node_io pread readahead write) # node/io/disk_wait.c
 wrap_calls(rf_storage_rocks pthread_cond_timedwait) # storage/rocks_clock.c
+if(ROCKSDB_IS_STATIC)
+  wrap_calls(rf_storage_rocks _ZN7rocksdb6crc32c6ExtendEjPKcm) # storage/rocks_crc.c
+endif()
 
 # Embed the files of the web console in the program.
 file(GLOB CONSOLE_FILES CONFIGURE_DEPENDS node/http/console/*)
