@@ -113,18 +113,6 @@ def changes_are_repeated_until_they_are_acknowledged(cluster, consumer):
     check_equal(consumer.drain(cluster[2]), {}, "entries after it")
 
 
-def a_change_that_writes_no_page_is_reported(cluster, consumer):
-    """Most of these pushes only extend a patch in the head, and the others write its page."""
-    call(cluster[0], "RPUSH", "queue", *[b"x" * 100] * 100)
-    consumer.drain(cluster[0])
-    for number in range(8):
-        call(cluster[number % 3], "RPUSH", "queue", b"%100d" % number)
-        check_equal(consumer.drain(cluster[1]), {"set": 1}, "entries")
-        check_equal(consumer.entries[0][:4], [b"set", 0, b"queue", b"list"], "the entry")
-    call(cluster[0], "DEL", "queue")
-    check_equal(consumer.drain(cluster[2]), {"del": 1}, "entries after the delete")
-
-
 def a_blocked_read_returns_the_next_change(cluster, consumer):
     check_equal(call(cluster[0], "RF.CHANGES", "READ", "c", "BLOCK", 20), [b"", 0, []], "a timeout")
     with cluster[0].connect(30) as connection:
@@ -222,6 +210,22 @@ def a_backup_holds_and_lists_the_log(cluster, _):
     )
 
 
+def a_change_that_writes_no_page_is_reported(cluster, _):
+    """Most of these pushes only extend a patch in the head, and the others write its page.
+
+    This step is the last, because the page collector later adds entries to the log, which other steps count."""
+    consumer = Consumer("pages")
+    call(cluster[0], "RPUSH", "queue", *[b"x" * 100] * 100)
+    check_equal(call(cluster[0], "RF.CHANGES", "CREATE", consumer.name), "OK", "CREATE")
+    consumer.drain(cluster[0])
+    for number in range(8):
+        call(cluster[number % 3], "RPUSH", "queue", b"%100d" % number)
+        check_equal(consumer.drain(cluster[1]), {"set": 1}, "entries")
+        check_equal(consumer.entries[0][:4], [b"set", 0, b"queue", b"list"], "the entry")
+    call(cluster[0], "DEL", "queue")
+    check_equal(consumer.drain(cluster[2]), {"del": 1}, "entries after the delete")
+
+
 def run_all():
     with Cluster(arguments().ringfort, 3, OPTIONS, long_timeout=True) as cluster:
         cluster.wait_all_live()
@@ -229,7 +233,6 @@ def run_all():
             [
                 a_new_consumer_gets_every_key,
                 changes_are_repeated_until_they_are_acknowledged,
-                a_change_that_writes_no_page_is_reported,
                 a_blocked_read_returns_the_next_change,
                 the_log_is_held_across_the_death_of_all_nodes,
                 a_flush_resets_only_its_database,
@@ -238,6 +241,7 @@ def run_all():
                 a_user_needs_access_to_all_keys,
                 another_user_cannot_use_a_consumer,
                 a_backup_holds_and_lists_the_log,
+                a_change_that_writes_no_page_is_reported,
             ],
             cluster,
             Consumer("c"),
