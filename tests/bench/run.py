@@ -37,14 +37,6 @@ def parse_arguments():
         help="run, draw or publish only these sections",
     )
     parser.add_argument("--seconds", type=float, default=2, help="length of a round that is not measured by work (2)")
-    parser.add_argument(
-        "--write-buffer",
-        type=float,
-        default=2,
-        metavar="MB",
-        help="write-buffer-bytes, which sets the length of a round by work (2; the server has 32);\n"
-        "0 leaves the default, and gives those rounds a fixed time",
-    )
     parser.add_argument("--rounds", type=int, default=3, help="rounds, of which the median counts (3)")
     parser.add_argument(
         "--keys", type=int, default=1000000, help="keys of the main data set; most sections use a tenth (1000000)"
@@ -73,7 +65,7 @@ def parse_arguments():
         type=os.path.abspath,
         metavar="PROGRAM",
         help="another ringfort for the sections cache, interference and zones, built in the same way;\n"
-        "the targets of cache assume 2.0.0, and those of zones 2.1.0",
+        "the targets of zones assume 2.1.0",
     )
     parser.add_argument(
         "--volumes",
@@ -118,11 +110,8 @@ def parse_arguments():
         parser.error(f"--baseline: {given.baseline} is not a program")
     if given.seconds < 0.001 or given.rounds < 1 or not 1 <= given.keys <= given.max_keys:
         parser.error("--seconds, --rounds and --keys must be positive, and --keys must not exceed --max-keys")
-    if given.write_buffer != 0 and not 0.125 <= given.write_buffer <= 1024:
-        parser.error("--write-buffer must be 0, or between 0.125 and 1024")
-    if given.update and (given.rounds < publish.ROUNDS_MIN or given.write_buffer == 0):
-        parser.error(f"--update needs at least {publish.ROUNDS_MIN} rounds, and a --write-buffer other than 0")
-    given.write_buffer = round(given.write_buffer * 2**20)
+    if given.update and given.rounds < publish.ROUNDS_MIN:
+        parser.error(f"--update needs at least {publish.ROUNDS_MIN} rounds")
     return given
 
 

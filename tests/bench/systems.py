@@ -1,6 +1,6 @@
 """Starts and stops the systems that the benchmarks compare.
 
-Every system has `ports`, `version`, `directory`, pids(), has_backlog() and close(). By default they sync a write before they reply.
+Every system has `ports`, `version`, `directory`, pids(), has_backlog(), compact() and close(). By default they sync a write before they reply.
 """
 
 import collections
@@ -13,6 +13,7 @@ import tempfile
 import threading
 import time
 
+from chaos.support.checks import check_equal
 from chaos.support.cluster import Cluster
 from chaos.support.ports import reserve_ports
 from chaos.support.processes import run, spawn, stop
@@ -22,7 +23,7 @@ from chaos.support.waiting import wait_until
 QUIET_WINDOW_S = 0.1
 QUIET_FRACTION = 0.05  # The share of one core below which a process counts as idle.
 COLD_PERIOD_S = 0.02
-DEFAULT_WRITE_BUFFER = 32 << 20  # Ringfort's.
+COMPACT_S = 3600  # The deadline only detects a hang.
 
 
 def cpu_seconds(system):
@@ -143,6 +144,10 @@ class Ringfort:
         """Return whether the page collector has work, as it has for ten seconds or more after a write of pages."""
         return any(self.figure("page_gc_pending"))
 
+    def compact(self):
+        for port in self.ports:
+            run([self.cluster.binary, "compact", "-p", str(port), *self.flags], seconds=COMPACT_S)
+
     def cache_bytes(self):
         return ask(self.ports[0], "CONFIG", "GET", "cache-bytes")[1].decode()
 
@@ -180,6 +185,13 @@ class Servers:
         """Return whether a replica is behind the first server."""
         return len({re.search(rb"_repl_offset:(\d+)", ask(port, "INFO", "replication"))[1] for port in self.ports}) > 1
 
+    def wait_for_replicas(self):
+        def are_online():
+            text = ask(self.ports[0], "INFO", "replication")
+            return b"connected_slaves:%d" % (len(self.ports) - 1) in text and not re.search(rb"state=(?!online)", text)
+
+        wait_until(are_online, f"the replicas of {self.program} are connected")
+
     def pids(self):
         return [process.pid for process in self.processes]
 
@@ -192,46 +204,34 @@ class Servers:
 
 
 class Redis(Servers):
-    """One redis-server or valkey-server with an append-only file, which is never rewritten."""
+    """A redis-server or valkey-server and its asynchronous replicas. Their append-only files are never rewritten."""
 
-    def __init__(self, program):
+    def __init__(self, program, nodes=1):
         super().__init__(program)
-        self.start([], ['save ""', "appendonly yes", "appendfsync always", "auto-aof-rewrite-percentage 0"])
+        settings = ['save ""', "appendonly yes", "appendfsync always", "auto-aof-rewrite-percentage 0"]
+        self.start([], settings)
+        for _ in range(nodes - 1):
+            self.start([], [*settings, f"replicaof 127.0.0.1 {self.ports[0]}"])
+        self.wait_for_replicas()
+
+    def compact(self):
+        """The data is in memory."""
 
 
 class Kvrocks(Servers):
-    """A master and its asynchronous replicas. With `syncs`, the master replies after syncing its own disk.
+    """A master and its asynchronous replicas. With `syncs`, the master replies after syncing its own disk."""
 
-    `write_buffer` is that of the Ringfort beside it. The default sizes of buffers, files and levels shrink by the same factor.
-    """
-
-    # The option, and its default in its own unit.
-    SIZES = {
-        "write_buffer_size": 64,
-        "target_file_size_base": 128,
-        "max_total_wal_size": 512,
-        "max_bytes_for_level_base": 256 << 20,
-    }
-
-    def __init__(self, nodes=3, cache_bytes="", syncs=True, write_buffer=0):
+    def __init__(self, nodes=3, cache_bytes="", syncs=True):
         super().__init__("kvrocks")
-        cache = [f"rocksdb.block_cache_size {cache_bytes.removesuffix('mb')}"] if cache_bytes else []
-        sizes = [
-            f"rocksdb.{name} {max(1, size * write_buffer // DEFAULT_WRITE_BUFFER)}"
-            for name, size in self.SIZES.items()
-            if write_buffer
-        ]
-        for number in range(nodes):
-            self.start(
-                ["-c"],
-                [
-                    f"rocksdb.write_options.sync {'yes' if syncs else 'no'}",
-                    *cache,
-                    *sizes,
-                    *([f"slaveof 127.0.0.1 {self.ports[0]}"] if number > 0 else []),
-                ],
-            )
-        wait_until(
-            lambda: b"connected_slaves:%d" % (nodes - 1) in ask(self.ports[0], "INFO", "replication"),
-            "the replicas of Kvrocks are connected",
-        )
+        settings = [f"rocksdb.write_options.sync {'yes' if syncs else 'no'}"]
+        settings += [f"rocksdb.block_cache_size {cache_bytes.removesuffix('mb')}"] if cache_bytes else []
+        self.start(["-c"], settings)
+        for _ in range(nodes - 1):
+            self.start(["-c"], [*settings, f"slaveof 127.0.0.1 {self.ports[0]}"])
+        self.wait_for_replicas()
+
+    def compact(self):
+        wait_until(lambda: not self.has_backlog(), "the replicas of Kvrocks have caught up", COMPACT_S)
+        for port in self.ports:
+            check_equal(ask(port, "COMPACT"), "OK", "COMPACT")
+            wait_until(lambda port=port: b"is_compacting:no" in ask(port, "INFO"), "Kvrocks has compacted", COMPACT_S)

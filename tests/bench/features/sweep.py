@@ -15,12 +15,11 @@ from tests.bench.features import interfaces, rows
 from tests.bench.features.clients import Clients, Target
 from tests.bench.features.meter import Meter, measure_idle
 from tests.bench.features.operations import SMALL_VALUE
-from tests.bench.suite.sections import BASELINE, KVROCKS, REDIS, RINGFORT, SCRUB_RATE
+from tests.bench.suite.sections import BASELINE, KVROCKS, REDIS, RINGFORT
 from tests.bench.systems import Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, wait_quiet
 from tests.bench.usage import children_seconds
 
-WRITE_BUFFER = 4 << 20  # An eighth of the default, so that the sweep contains many compactions.
-UNCACHED_WRITE_BUFFER = 1 << 20
+SCRUB_RATE = "4kb"  # The lowest. The reads of scrubbing would count as those of the requests.
 COLLECTION_S = 5  # Ringfort begins to collect a tombstone within this time.
 BACKLOG_S_MAX, BACKLOG_PERIOD_S = 60, 1  # Each poll of the page collector costs the nodes CPU time.
 REDIS_SHARE = 0.3  # redis-server is fast, and needs less of --seconds.
@@ -73,10 +72,8 @@ class Sweep:
     # --- The systems.
 
     def start(self, stack, stage):
-        write_buffer = UNCACHED_WRITE_BUFFER if stage is rows.UNCACHED else WRITE_BUFFER
         cache = f"{max(1, self.given.elements * SMALL_VALUE // 10 >> 20)}mb" if stage is rows.UNCACHED else ""
         options = {
-            "write-buffer-bytes": write_buffer,
             "scrub-bytes-per-second": SCRUB_RATE,
             "request-timeout-ms": 60000,
             f"db.{interfaces.QUORUM_DATABASE}.consistency": "quorum",
@@ -86,7 +83,7 @@ class Sweep:
         if self.given.baseline:
             starters[BASELINE] = lambda: Ringfort(self.given.baseline, options)
         if KVROCKS in self.given.peers and shutil.which(KVROCKS):
-            starters[KVROCKS] = lambda: Kvrocks(cache_bytes=cache, write_buffer=write_buffer)
+            starters[KVROCKS] = lambda: Kvrocks(cache_bytes=cache)
         if REDIS in self.given.peers:
             starters[REDIS] = lambda: Redis(REDIS)
         self.report(f"starting {', '.join(starters)}")
@@ -109,9 +106,16 @@ class Sweep:
             self.report("loading ten times the cache")
             for target in self.targets.values():
                 target.load("string", SMALL_VALUE, self.given.elements)
+            self.compact()
         if self.given.seconds:
             self.finish_compactions()
             measure_idle(list(self.meters.values()))
+
+    def compact(self):
+        """Move all data out of the write buffers, and do the compactions that the stores have put off."""
+        self.report("compacting")
+        for target in self.targets.values():
+            target.system.compact()
 
     def finish_compactions(self):
         """Return the cost of compaction on each system, in seconds per logged byte."""
@@ -277,6 +281,8 @@ class Sweep:
                 self.start(stack, sharing[0])
                 for stage in sharing:
                     self.run_stage(stage, [row for row in self.selected if row.stage is stage])
+                if self.given.seconds:
+                    self.compact()
                 prices = self.finish_compactions()
                 self.commands |= self.targets[RINGFORT].commands
                 self.results += [

@@ -46,7 +46,7 @@ def plot_nodes(run):
 
 def plot_cache(run):
     figures = {
-        "Overwrite": lambda system, size: run.mean(system, "SET", size),
+        "Cold SET": lambda system, size: run.mean(system, "SET" + COLD, size),
         "Cold GET": lambda system, size: run.mean(system, "GET" + COLD, size),
         "Disk writes of an overwrite": lambda system, size: stored.overwritten(run, system, size),
     }

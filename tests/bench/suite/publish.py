@@ -8,8 +8,8 @@ import re
 from chaos.support.checks import check
 from tests.bench.features import report
 from tests.bench.features.report import FEATURES
-from tests.bench.suite import plots, results, routine, sizing, tables
-from tests.bench.suite.sections import BASELINE, KVROCKS, MOVES, README_SECTIONS, STORED_SIZES
+from tests.bench.suite import plots, results, routine, sizing, stored, tables
+from tests.bench.suite.sections import BASELINE, KVROCKS, MOVES, README_SECTIONS, STORED_SIZES, VALKEY
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3
@@ -69,12 +69,15 @@ def publish(runs):
             name in (MOVES, FEATURES) or run.conditions["rounds"] >= ROUNDS_MIN,
             f"the section {name} has fewer than {ROUNDS_MIN} rounds",
         )
-        check(name != "default" or tables.write_buffers(run), "the section default must be measured by work")
         check(name != "cache" or run.distinct("x") == list(STORED_SIZES), "the section cache must have all value sizes")
         check(
             name != "zones" or not run.rows[0]["has_real_syncs"], "the section zones must be measured without --volumes"
         )
-        check(name != "cache" or KVROCKS in run.distinct("system"), "the README needs Kvrocks in the section cache")
+        check(
+            name != "cache" or {KVROCKS, VALKEY} <= set(run.distinct("system")),
+            "the README needs Kvrocks and Valkey in the section cache",
+        )
+        check(name != "cache" or stored.has_compacted(run), "the writes of the section cache must reach a compaction")
     merged = {**results.read(PUBLISHED), **runs}
     check(merged, "there are no results: run ./dev bench --sections first")
     files = generated_files(merged)

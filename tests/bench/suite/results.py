@@ -48,11 +48,8 @@ class Run:
         )
 
     def values(self, system, workload, x=None, figure="cpu_us"):
-        """Return a figure of every round. The figure time_us is the inverse of the rate."""
-        return [
-            1e6 / max(figures["rate"], 1e-3) if figure == "time_us" else figures[figure]
-            for figures in self.row(system, workload, x)["rounds"]
-        ]
+        """Return a figure of every round."""
+        return [figures[figure] for figures in self.row(system, workload, x)["rounds"]]
 
     def median(self, system, workload, x=None, figure="cpu_us"):
         return statistics.median(self.values(system, workload, x, figure))

@@ -20,13 +20,12 @@ import time
 
 from chaos.support.checks import check, check_equal
 from chaos.support.processes import END_WITH_PARENT, stop
-from chaos.support.resp import Connection, encode
+from chaos.support.resp import Connection
 from chaos.support.waiting import wait_until
 from tests.apps.apps import measure_rate
 from tests.apps.programs import HERE as APPS_HOME, Installation
-from tests.bench.suite.sections import ABSENT, BASELINE, KEY_SIZE, KVROCKS, RINGFORT, SCRUB_RATE, SORTED_SET
+from tests.bench.suite.sections import ABSENT, BASELINE, KVROCKS, RINGFORT, SORTED_SET
 from tests.bench.systems import (
-    DEFAULT_WRITE_BUFFER,
     Kvrocks,
     Redis,
     Ringfort,
@@ -42,12 +41,8 @@ BACKLOG_POLLS, BACKLOG_PERIOD_S = 120, 0.5  # Each poll costs the servers CPU ti
 LOAD_KEYS_PER_S = 50000  # The assumed rate, until a program has loaded that many keys.
 MSET_KEYS, MSET_BYTES, ZADD_MEMBERS = 1000, 1 << 20, 50000  # The limits of one command of a load.
 SAMPLE_S = 0.25  # The period of StoreWatch.
-CYCLE_S_MAX = 600  # The deadline of a round by work, per megabyte of write buffer. It only detects a hang.
-ROUND_S_PER_BYTE, OVERHEAD_S = 8 / 2**20, 0.2  # For the first estimate of the remaining time.
-
-
-def write_buffer_of(case):
-    return case.instance.write_buffer or DEFAULT_WRITE_BUFFER
+CYCLE_S_MAX = 20000  # The deadline of a round by work. It only detects a hang.
+CYCLE_S, OVERHEAD_S = 60, 0.2  # For the first estimate of the remaining time.
 
 
 class Progress:
@@ -58,15 +53,12 @@ class Progress:
         self.rounds_left = {case: given.rounds for case in cases}
         # The duration of a round. The guess is replaced when the case has had its first one.
         self.round_s = {
-            case: write_buffer_of(case) * ROUND_S_PER_BYTE
-            if case.is_by_work
-            else given.seconds * case.length + OVERHEAD_S
-            for case in cases
+            case: CYCLE_S if case.is_by_work else given.seconds * case.length + OVERHEAD_S for case in cases
         }
         sizes = collections.Counter()
         for case in cases:
             key = case.instance, case.dataset.prefix
-            sizes[key] = max(sizes[key], 0 if case.dataset.is_fresh else case.dataset.keys)
+            sizes[key] = max(sizes[key], 0 if case.dataset.is_absent else case.dataset.keys)
         self.keys_left = collections.Counter()
         for (instance, _), count in sizes.items():
             self.keys_left[instance.program] += count
@@ -108,24 +100,6 @@ class StoreWatch:
 
     def has_cycle(self):
         return min(self.compactions) > 0 and min(self.flushes) > 0
-
-
-def scan_all(connection, command):
-    """Run KEYS, or SCAN until its end, and return the number of keys.
-
-    All keys have one size and are not parsed, so that the time of this client hardly counts."""
-    cursor, total, file = 0, 0, connection.file
-    while True:
-        is_scan = command[0] == "SCAN"
-        connection.send(encode(command[0], *[cursor] * is_scan, *command[1:]))
-        header = file.readline()
-        check(header.startswith(b"*"), f"{' '.join(command)}: {header}")
-        if is_scan:
-            cursor, header = int(connection.read()), file.readline()
-        file.read(int(header[1:]) * len(f"${KEY_SIZE}\r\n{'k' * KEY_SIZE}\r\n"))
-        total += int(header[1:])
-        if cursor == 0:
-            return total
 
 
 def load_with_mset(system, dataset, first):
@@ -188,7 +162,6 @@ class Runner:
     def bench_command(self, case, *arguments):
         """Return the command line of `ringfort bench` on the data set of a case."""
         dataset = case.dataset
-        prefix = f"{dataset.prefix}{self.progress.rounds_left[case]}:" if dataset.is_fresh else dataset.prefix
         command = [
             self.given.ringfort,
             "bench",
@@ -196,9 +169,10 @@ class Runner:
             self.systems[case.instance].ports[0],
             "--timeout",
             120,
-            *([] if "--connections" in arguments else ["--connections", dataset.connections]),
+            "--connections",
+            dataset.connections,
             "--prefix",
-            prefix,
+            dataset.prefix,
             "--keys",
             dataset.keys,
             "--value-size",
@@ -213,16 +187,13 @@ class Runner:
         if instance in self.systems:
             return
         if instance.program in (RINGFORT, BASELINE):
-            options = (
-                {"cache-bytes": case.cache_bytes, "scrub-bytes-per-second": SCRUB_RATE} if case.cache_bytes else {}
-            )
-            options.update({"write-buffer-bytes": instance.write_buffer} if instance.write_buffer else {})
+            options = {"cache-bytes": case.cache_bytes} if case.cache_bytes else {}
             binary = self.given.ringfort if instance.program == RINGFORT else self.given.baseline
             self.systems[instance] = Ringfort(binary, options, instance.nodes)
         elif instance.program == KVROCKS:
-            self.systems[instance] = Kvrocks(instance.nodes, case.cache_bytes, write_buffer=instance.write_buffer)
+            self.systems[instance] = Kvrocks(instance.nodes, case.cache_bytes)
         else:
-            self.systems[instance] = Redis(instance.program)
+            self.systems[instance] = Redis(instance.program, instance.nodes)
 
     def wait_for_backlog(self, system):
         for _ in range(BACKLOG_POLLS):
@@ -235,13 +206,11 @@ class Runner:
         """Create the keys of a case's data set that its system lacks."""
         instance, dataset = case.instance, case.dataset
         system, first = self.systems[instance], self.loaded[instance, dataset.prefix]
-        if first >= dataset.keys or dataset.is_fresh:
+        if first >= dataset.keys or dataset.is_absent:
             return
         count, begin, io_before = dataset.keys - first, time.monotonic(), io_bytes(system)
         self.progress.report(f"loading {count:,} keys with the prefix {dataset.prefix} into {instance.program}")
-        if dataset.is_sorted_set:
-            load_sorted_set(system, dataset, first)
-        elif isinstance(system, Kvrocks):
+        if isinstance(system, Kvrocks):
             load_with_mset(system, dataset, first)
         else:
             command = self.bench_command(
@@ -250,7 +219,6 @@ class Runner:
                 first,
                 "--requests",
                 0,
-                *(["--command", dataset.command] if dataset.command else []),
                 *(["--quiet"] if count < 10 * LOAD_KEYS_PER_S else []),
             )
             check_equal(
@@ -272,9 +240,7 @@ class Runner:
 
     def run_bench(self, case, arguments, watch):
         """Run `ringfort bench` for one round. Return the number of requests, and the client's figures."""
-        seconds = (
-            CYCLE_S_MAX * max(1, write_buffer_of(case) >> 20) if case.is_by_work else self.given.seconds * case.length
-        )
+        seconds = CYCLE_S_MAX if case.is_by_work else self.given.seconds * case.length
         end = ("--requests", case.requests) if case.requests else ("--duration", f"{seconds:.3f}")
         command = self.bench_command(case, "--json", "--quiet", *end, *arguments)
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
@@ -304,16 +270,6 @@ class Runner:
             **{name: result["latency_ms"]["all"][name] for name in ("p50", "p99", "p99.9")},
         }
 
-    def run_scans(self, case):
-        """Scan all keys, at least once, for the length of a round. Return the same as run_bench."""
-        expected = case.dataset.keys // (1000 if "*999" in case.arguments else 1)
-        with Connection(self.systems[case.instance].ports[0], 120) as connection:
-            count, begin = 0, time.monotonic()
-            while count == 0 or time.monotonic() - begin < self.given.seconds * case.length:
-                check_equal(scan_all(connection, case.arguments), expected, f"keys of {case.workload}")
-                count += 1
-            return count, {"rate": round(count / (time.monotonic() - begin), 3), "failed": 0}
-
     def run_application(self, case):
         """Run the jobs of one round. Return the same as run_bench."""
         (script, jobs, queue), installation = case.arguments, Installation(self.given.apps)
@@ -323,7 +279,7 @@ class Runner:
 
     def run_client(self, case, watch):
         if case.client != "bench":
-            return self.run_scans(case) if case.client == "scan" else self.run_application(case)
+            return self.run_application(case)
         rate = ["--rate", max(1, round(case.load * self.capacity[case.instance, case.workload]))] if case.load else []
         return self.run_bench(case, [*case.arguments, *rate], watch)
 
@@ -372,7 +328,7 @@ class Runner:
             self.progress.report("writing until the next compaction")
             self.run_bench(
                 case,
-                [*case.arguments, *([] if "--pipeline" in case.arguments else ["--pipeline", 16])],
+                case.arguments,
                 StoreWatch(system),
             )
             wait_quiet(system)
@@ -399,7 +355,6 @@ class Runner:
                     "keys": case.dataset.keys,
                     "rounds": rounds[case],
                     "load": self.loads.get((case.instance, case.dataset.prefix)),
-                    **({"write_buffer": case.instance.write_buffer} if case.instance.write_buffer else {}),
                     **({"cache_bytes": system.cache_bytes()} if isinstance(system, Ringfort) else {}),
                 }
             )

@@ -26,7 +26,7 @@ def cost_rows(runs):
     ]
     return [
         (
-            "[Cold data](../benchmarks.md#data-larger-than-the-cache) on three nodes, with compaction",
+            "[Cold data](../benchmarks.md#get-and-set) on three nodes, with compaction",
             *[round(run.mean(RINGFORT, command + COLD, VALUE_BYTES)) for command in commands],
         ),
         (

@@ -15,32 +15,20 @@ from tests.bench.suite.sections import (
     LARGE_SIZE,
     REDIS,
     RINGFORT,
-    SCANS,
-    SCRUB_RATE,
+    VALKEY,
     VALUE_SIZE,
 )
 
 # The figure of the sections that are not about CPU time.
-FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate", "interference": "p99", "zones": "p50"}
+FIGURES = {"apps": "rate", "interference": "p99", "zones": "p50"}
 # The limit of a section's figure for Ringfort, as a multiple of redis-server's in the same run. It is a lower limit
-# for a rate, and otherwise an upper one. In a section with a variable, it applies at the largest value.
-TARGETS = {
-    "default": {"GET -P 16": 3.5, "GET -P 1": 2.2, "SET -P 16": 6, "SET -P 1": 4.5},
-    "sequential": dict.fromkeys(("INCR", "LPUSH", "HSET"), 4),
-    "commands": dict.fromkeys(("INCR", "LPUSH", "HSET"), 7),
-    "scans": dict.fromkeys(SCANS, 8),
-    "apps": dict.fromkeys(APPLICATIONS, 0.4),
-}
+# for a rate, and otherwise an upper one.
+TARGETS = {"apps": dict.fromkeys(APPLICATIONS, 0.4)}
 TAIL_RATIO_MAX = 10  # p99.9 / p50 at half of capacity.
 
 CPU_TIME = "Each figure is the CPU time of one request in µs, summed over all server processes. Less is better."
 
-LABELS = {
-    RINGFORT: "**Ringfort**: three fsynced replicas, linearizable",
-    REDIS: "redis-server {version}: one node, `appendfsync always`",
-    "valkey-server": "Valkey {version}: one node, `appendfsync always`",
-    KVROCKS: "Kvrocks {version}: synced, two asynchronous replicas",
-}
+PEER_NAMES = {RINGFORT: "Ringfort", KVROCKS: "Kvrocks", VALKEY: "Valkey"}
 ZONED_LABELS = {RINGFORT: "**Ringfort**", zones.ETCD: "etcd {version}", zones.VALKEY: "Valkey {version} with `{wait}`"}
 
 
@@ -89,22 +77,6 @@ def with_multiples(meaning, title, columns, rows):
     )
 
 
-def by_system(run, figure):
-    """Return the rows for `with_multiples` that have one system each, and a column for each workload."""
-    return {
-        LABELS[system].format(**run.row(system)): [
-            (run, system, workload, None, figure) for workload in run.distinct("workload")
-        ]
-        for system in run.distinct("system")
-    }
-
-
-def write_buffers(run):
-    """Name the values of write-buffer-bytes that differ from the default, or return an empty string."""
-    sizes = sorted({row["write_buffer"] for row in run.rows if "write_buffer" in row})
-    return ", ".join(f"{size / 2**20:g} MB" for size in sizes)
-
-
 def build(run):
     return f"version {run.row(RINGFORT)['version']}, commit {run.conditions['commit']}"
 
@@ -132,10 +104,8 @@ def common_conditions(runs):
 def caption(name, run, has_conditions=True):
     """State the conditions of a run, and its failed requests if there were any."""
     failed = sum(figures.get("failed", 0) for row in run.rows for figures in row["rounds"])
-    return (
-        (f"{'Means' if name == 'cache' else 'Medians'} of {conditions(run)}." if has_conditions else "")
-        + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
-        + (f" **{failed:,} requests failed.**" if failed else "")
+    return (f"{'Means' if name == 'cache' else 'Medians'} of {conditions(run)}." if has_conditions else "") + (
+        f" **{failed:,} requests failed.**" if failed else ""
     )
 
 
@@ -170,20 +140,29 @@ def spread(name, run):
 
 
 def compared(run, case, figure, words):
-    """Return the cells of Ringfort and Kvrocks for one figure. A cell is bold only if each of its rounds is better than
-    each round of the other system. `words` formats a median."""
-    own, other = (run.values(system, *case, figure) for system in (RINGFORT, KVROCKS))
+    """Return a cell with one figure for each of PEER_NAMES. `words` formats a median.
+
+    A cell is bold only if each of its rounds is better than each round of the other systems. Two systems whose rounds
+    overlap differ by no more than their variation, so both get the mark ≈."""
+    systems = [system for system in PEER_NAMES if system != VALKEY or case[1] is None]
+    rounds = {system: run.values(system, *case, figure) for system in systems}
     sign = 1 if figure == "rate" else -1
-    return [
-        ("**{}**" if all(sign * (a - b) > 0 for a in first for b in second) else "{}").format(
-            words(statistics.median(first))
-        )
-        for first, second in ((own, other), (other, own))
-    ]
+
+    def beats(system, other):
+        return all(sign * (own - theirs) > 0 for own in rounds[system] for theirs in rounds[other])
+
+    def cell(system):
+        others = [other for other in systems if other != system]
+        text = words(statistics.median(rounds[system]))
+        if all(beats(system, other) for other in others):
+            return f"**{text}**"
+        return text if all(beats(system, other) or beats(other, system) for other in others) else f"≈{text}"
+
+    return [cell(system) if system in systems else "–" for system in PEER_NAMES]
 
 
 def summary(runs):
-    """Return the README's part on speed: throughput and latency beside Kvrocks, with cached and with uncached data."""
+    """Return the README's part on speed: throughput and latency beside the peers, with cached and with uncached data."""
     run = runs["cache"]
     cases = {
         "`GET`, cached": ("GET -P 1", None),
@@ -195,29 +174,15 @@ def summary(runs):
         [label, *compared(run, case, "rate", lambda rate: number(round(rate, -2))), *compared(run, case, "p99", number)]
         for label, case in cases.items()
     ]
+    first, *peers = PEER_NAMES.values()
     return "\n\n".join(
         [
-            f"Three nodes serve {CONNECTIONS} clients, with values of {VALUE_SIZE} bytes. "
-            f"Kvrocks {run.row(KVROCKS)['version']} has two replicas, but waits for only one disk. "
-            "Bold marks a lead in every round.",
-            table(["Request", "Ringfort, per second", "Kvrocks", "Ringfort, p99 in ms", "Kvrocks"], rows),
-            f"{origin([run])} The rows from disk use reduced caches and buffers. "
-            "[Benchmarks](docs/benchmarks.md) has the method, and Redis and Valkey, which are several times as fast.",
-        ]
-    )
-
-
-def default(run):
-    workloads = run.distinct("workload")
-    rates = [
-        [label, *[number(run.median(*case[1:])) for case in cases]] for label, cases in by_system(run, "rate").items()
-    ]
-    return "\n\n".join(
-        [
-            f"{run.rows[0]['keys']:,} keys. The default `cache-bytes` was {run.row(RINGFORT)['cache_bytes']} per node.",
-            with_multiples(CPU_TIME, "System", workloads, by_system(run, "cpu_us")),
-            "The same runs completed these numbers of requests per second.",
-            table(["System", *workloads], rates),
+            f"Three nodes of each system share {run.conditions['machine'].split(' of ')[0]}, and serve {CONNECTIONS} clients "
+            f"with values of {VALUE_SIZE} bytes. Ringfort waits for two disks, and the others for one.",
+            table(["Request", f"{first}, per second", *peers, f"{first}, p99 in ms", *peers], rows),
+            "Bold leads in every round, and ≈ marks a tie. Valkey needs all data in memory. "
+            "Ringfort has default settings, except for a smaller cache in the rows from disk. "
+            "[Benchmarks](docs/benchmarks.md#get-and-set) has the method.",
         ]
     )
 
@@ -245,6 +210,20 @@ def by_variable(run, title):
     )
 
 
+def cached(run):
+    """Return a table of the CPU time of cached GETs and SETs."""
+    return table(
+        ["Cached", "`GET`", "`SET`"],
+        [
+            [
+                f"{PEER_NAMES.get(system, 'Ringfort')} {run.row(system)['version']}",
+                *[number(run.mean(system, f"{command} -P 1")) for command in ("GET", "SET")],
+            ]
+            for system in run.distinct("system")
+        ],
+    )
+
+
 def cache(run):
     names, sizes = stored.system_names(run), run.distinct("x")
 
@@ -264,22 +243,19 @@ def cache(run):
     def written(system, size):
         return [figure(run, system, size) for figure in (stored.loaded, stored.overwritten, stored.space)]
 
-    others = (
-        {"Absent key": (ABSENT, VALUE_SIZE), "Absent key, cold": (ABSENT + COLD, VALUE_SIZE)}
-        if VALUE_SIZE in sizes
-        else {}
-    )
-    others |= {"Cached `SET`": ("SET -P 1",), "Cached `GET`": ("GET -P 1",), "`ZINCRBY`": ("ZINCRBY",)}
-    data_mb = [run.row(RINGFORT, "SET", size)["keys"] * (KEY_SIZE + size) / 2**20 for size in sizes]
+    def absent(system):
+        return f"{number(run.mean(system, ABSENT + COLD, VALUE_SIZE))} µs with {names[system]}"
+
+    data_mb = [run.row(RINGFORT, "SET" + COLD, size)["keys"] * (KEY_SIZE + size) / 2**20 for size in sizes]
     return "\n\n".join(
         [
             CPU_TIME,
+            cached(run),
             by_size(
-                ["`SET`", "`SET`, cold", "`GET`", "`GET`, cold"],
-                lambda system, size: [
-                    run.mean(system, name + cold, size) for name in ("SET", "GET") for cold in ("", COLD)
-                ],
+                ["`SET`, cold", "`GET`, cold", "`GET` from the page cache"],
+                lambda system, size: [run.mean(system, name, size) for name in ("SET" + COLD, "GET" + COLD, "GET")],
             ),
+            *[f"A cold `GET` of an absent key takes {', and '.join(map(absent, names))}."] * (VALUE_SIZE in sizes),
             "The next table shows how many KB one cold request reads from the disks.",
             by_size(
                 ["`SET`", "`GET`"],
@@ -287,31 +263,10 @@ def cache(run):
                     run.mean(system, name + COLD, size, "disk_bytes") / 1024 for name in ("SET", "GET")
                 ],
             ),
-            "The next table shows how many bytes one replica writes to its disk, or occupies there, for each byte of data.",
+            "The last table shows how many bytes one replica writes to its disk, or occupies there, for each byte of data.",
             by_size(["Written by a load", "Written by an overwrite", "Space"], written),
-            "The last table shows the CPU time of other requests, in µs.",
-            table(
-                ["System", *others],
-                [
-                    [name, *[number(run.mean(system, *case)) for case in others.values()]]
-                    for system, name in names.items()
-                ],
-            ),
-            "One `ZINCRBY` writes "
-            + ", ".join(
-                f"{number(run.mean(system, 'ZINCRBY', figure='written') / 1024)} KB with {name}"
-                for system, name in names.items()
-            )
-            + ".",
-            f"Cached requests and `ZINCRBY`, among {run.row(RINGFORT, 'ZINCRBY')['keys']:,} members, have default sizes. Otherwise, "
-            f"`cache-bytes` is a tenth of the {number(min(data_mb))} to {number(max(data_mb))} MB of data, and "
-            f"`scrub-bytes-per-second` is {SCRUB_RATE}. From {stored.size_name(LARGE_SIZE)}, there are {LARGE_CONNECTIONS} connections."
-            + (
-                f" Kvrocks {run.row(KVROCKS)['version']} has two asynchronous replicas, synced writes and an equal block cache, and is loaded with "
-                "`MSET`. Its buffers, files and levels shrink by the same factor as Ringfort's."
-                if KVROCKS in names
-                else ""
-            ),
+            f"The cached data has {run.row(RINGFORT)['keys']:,} keys. The other data has {number(min(data_mb))} to "
+            f"{number(max(data_mb))} MB. From {stored.size_name(LARGE_SIZE)}, there are {LARGE_CONNECTIONS} connections.",
         ]
     )
 
@@ -328,20 +283,6 @@ def latency(run):
             for system in run.distinct("system")
             for load in run.distinct("x")
         ],
-    )
-
-
-def types(run):
-    workloads = run.distinct("workload")
-    return "\n\n".join(
-        [
-            beside_redis(run, CPU_TIME, "cpu_us"),
-            "The same runs completed these numbers of requests per second.",
-            table(
-                ["System", *[f"`{name}`" for name in workloads]],
-                [["Ringfort", *[number(run.median(RINGFORT, name, figure="rate")) for name in workloads]]],
-            ),
-        ]
     )
 
 
@@ -497,19 +438,10 @@ def in_zones(run):
 
 
 TABLES = {
-    "default": default,
-    "sequential": lambda run: beside_redis(
-        run, "Each figure is the time in µs for which the client waits for one reply.", "time_us"
-    ),
-    "commands": types,
-    "scans": lambda run: beside_redis(
-        run, "Each figure is the elapsed time in µs that it takes to list all keys.", "time_us"
-    ),
     "apps": lambda run: beside_redis(run, "Each figure is a number of jobs per second. More is better.", "rate"),
     "cache": cache,
     "latency": latency,
     "interference": beside_large_work,
-    "types": types,
     "nodes": nodes,
     "zones": in_zones,
     "keys": lambda run: by_variable(run, "Keys"),
@@ -518,7 +450,7 @@ TABLES = {
 
 def verdicts(name, run):
     """Return (description, measured ratio, limit, whether it is met) for each target of a section."""
-    figure, x = FIGURES.get(name, "cpu_us"), max(run.distinct("x"), default=None)
+    figure = FIGURES.get(name, "cpu_us")
     if name == "latency":
         p50, tail = (run.median(RINGFORT, "mix", 0.5, percentile) for percentile in ("p50", "p99.9"))
         found = [("p99.9 / p50 at half of capacity", tail / max(p50, 1e-4), TAIL_RATIO_MAX)]
@@ -530,7 +462,7 @@ def verdicts(name, run):
         found = zones.targets(run)
     else:
         found = [
-            (f"`{workload}`, multiple of redis-server", multiple(run, RINGFORT, workload, x, figure), limit)
+            (f"`{workload}`, multiple of redis-server", multiple(run, RINGFORT, workload, figure=figure), limit)
             for workload, limit in TARGETS.get(name, {}).items()
             if workload in run.distinct("workload")
         ]
