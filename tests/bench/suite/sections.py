@@ -134,26 +134,25 @@ def beyond_cache(programs, given, size):
     # Kvrocks sorts by key, and would need no filter for a key beyond the last one.
     absent = Dataset(10**9, f"{dataset.prefix}{dataset.keys // 2:012}", is_absent=True)
 
-    def cases(name, cold, keys=dataset, **more):
+    def cases(name, keys=dataset, **more):
         return [
             Case(
                 Instance(program, f"stored {size}"),
                 keys,
-                name + COLD * cold,
+                name + COLD,
                 ("--reads", 0 if name == "SET" else 100),
                 x=size,
-                cold=cold,
+                cold=True,
                 cache_bytes=f"{max(1, dataset.keys * (KEY_SIZE + size) // 10 >> 20)}mb",
                 **more,
             )
             for program in programs
         ]
 
-    writes = cases("SET", True, requests=round_of_writes(given, size), writes=True, length=10)
-    warm = cases("GET", False, length=0.4)  # It is first, because a cold round leaves the page cache empty.
+    writes = cases("SET", requests=round_of_writes(given, size), writes=True, length=10)
     if size == VALUE_SIZE:  # Small reads depend on the number of files, which the writes change in each round.
-        return [warm, writes + cases("GET", True) + cases(ABSENT, True, absent, length=0.25)]
-    return [warm, writes, cases("GET", True, length=0.4)]  # A backlog of large writes must not count toward the reads.
+        return [writes + cases("GET") + cases(ABSENT, absent, length=0.25)]
+    return [writes, cases("GET", length=0.4)]  # A backlog of large writes must not count toward the reads.
 
 
 def cache(given):

@@ -45,7 +45,10 @@ def example(runs):
     space, written = (
         round(figure(runs["cache"], RINGFORT, VALUE_BYTES), 1) for figure in (stored.space, stored.overwritten)
     )
-    set_reads = round(runs["cache"].mean(RINGFORT, "SET" + COLD, VALUE_BYTES, "lookups"), 1)
+    get_reads, set_reads = (
+        round(runs["cache"].mean(RINGFORT, command + COLD, VALUE_BYTES, "lookups"), 1) for command in ("GET", "SET")
+    )
+    reads = (get_reads * GETS + set_reads * SETS) / machines
     stored_gb = DATA_GB * space * REPLICAS
     each_gb = stored_gb / machines
     disk_gb, memory_gb = math.ceil(each_gb / DISK_USE_MAX), math.ceil(each_gb * CACHE_PER_BYTE * MEMORY_PER_CACHE)
@@ -69,7 +72,7 @@ That makes {machines} machines, and one more for a failure.
 **3. Disk.** A replica took {space} times the size of its data. The cluster
 then stores {DATA_GB} GB × {space} × {REPLICAS} = {stored_gb:.0f} GB, or {each_gb:.0f} GB on each machine after a failed one has been removed. Let the data fill
 {DISK_USE_MAX:.0%} of a disk, which leaves room for `disk-reserve`, logs and deleted data. Each disk needs {disk_gb} GB. It also serves its part of the
-{GETS:,} + {set_reads:g} × {SETS:,} lookups, or {(GETS + set_reads * SETS) / machines:,.0f} random reads per second, and writes \
+{get_reads:g} × {GETS:,} + {set_reads:g} × {SETS:,} lookups, or {reads:,.0f} random reads per second, and writes \
 {SETS * VALUE_BYTES * written * REPLICAS / machines / 2**20:.0f} MB/s.
 
 **4. Memory.** The data need not fit in memory, but [its indexes should](../reference/resources.md#memory-and-files-of-a-large-store). That takes a cache of at most {CACHE_PER_BYTE:.1%} of

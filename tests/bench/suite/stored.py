@@ -20,9 +20,11 @@ def system_names(run):
 
 
 def has_compacted(run):
-    """Return whether every node of Ringfort has compacted in some round of each workload of writes."""
-    rows = [row for row in run.rows if row["system"] == RINGFORT and row["workload"].startswith("SET")]
-    return all(any(figures["compactions"] for figures in row["rounds"]) for row in rows)
+    """Return whether every node of Ringfort has compacted in some round of the README's writes.
+
+    Rounds of large values are too short for that count, which a node updates once a second."""
+    cases = ("SET -P 1", None), (COLD_SET, VALUE_SIZE)
+    return all(any(run.values(RINGFORT, *case, "compactions")) for case in cases)
 
 
 def loaded(run, system, size):

@@ -98,7 +98,7 @@ def conditions(run):
 def common_conditions(runs):
     """Return a sentence with the conditions of the runs, or nothing if these differ."""
     found = set(map(conditions, runs))
-    return f"The figures are medians of {found.pop()}." if len(found) == 1 else ""
+    return f"Unless a section states otherwise, its figures are medians of {found.pop()}." if len(found) == 1 else ""
 
 
 def caption(name, run, has_conditions=True):
@@ -180,7 +180,7 @@ def summary(runs):
             f"Three nodes of each system share {run.conditions['machine'].split(' of ')[0]}, and serve {CONNECTIONS} clients "
             f"with values of {VALUE_SIZE} bytes. Ringfort waits for two disks, and the others for one.",
             table(["Request", f"{first}, per second", *peers, f"{first}, p99 in ms", *peers], rows),
-            "Bold leads in every round, and ≈ marks a tie. Valkey needs all data in memory. "
+            "Bold leads in every round, and ≈ marks systems whose rounds overlap. Valkey needs all data in memory. "
             "Ringfort has default settings, except for a smaller cache in the rows from disk. "
             "[Benchmarks](docs/benchmarks.md#get-and-set) has the method.",
         ]
@@ -252,8 +252,8 @@ def cache(run):
             CPU_TIME,
             cached(run),
             by_size(
-                ["`SET`, cold", "`GET`, cold", "`GET` from the page cache"],
-                lambda system, size: [run.mean(system, name, size) for name in ("SET" + COLD, "GET" + COLD, "GET")],
+                ["`GET`, cold", "`SET`, cold"],
+                lambda system, size: [run.mean(system, name + COLD, size) for name in ("GET", "SET")],
             ),
             *[f"A cold `GET` of an absent key takes {', and '.join(map(absent, names))}."] * (VALUE_SIZE in sizes),
             "The next table shows how many KB one cold request reads from the disks.",
