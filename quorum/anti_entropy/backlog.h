@@ -20,7 +20,7 @@ struct message;
 struct backlog_answer {
     uint64_t reached_ns;    /* When this node sent the query; 0: there is no answer. */
     uint64_t took_ns;       /* From the query to the answer. */
-    uint64_t missing_count; /* The writes that it lacks, including those that are on their way. */
+    uint64_t missing_count; /* The writes that it lacks, including those that are in flight. */
     uint64_t overdue_count; /* Those of them that it has lacked for seconds: pull.h. */
     bool is_busy;           /* Its store is behind or stalled, or many batches wait for reads. */
     bool is_working;        /* A compaction is running, or its store is not behind. */

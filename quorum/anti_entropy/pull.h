@@ -18,7 +18,7 @@ void pull_on_transit(struct anti_entropy *anti_entropy, uint16_t index);
  * the most writes that it lacks of any one replica. */
 uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index);
 /* Return true if a partition has lacked one and the same write for several seconds. Under load, it
- * may lack other writes in every round, which are only on their way. A joining replica and one that
+ * may lack other writes in every round, which are merely in flight. A joining replica and one that
  * is rebuilt are expected to lack writes, and do not count. */
 bool pull_is_overdue(const struct anti_entropy *anti_entropy, uint16_t index);
 /* Send pulls for the partitions that have lacked dots for the grace period, up to a limit of open

@@ -15,7 +15,7 @@ enum { PREFETCH_KEYS_MAX = 16 };
 
 /* Prefetch the memory that reading, checking and locking up to PREFETCH_KEYS_MAX keys touches. */
 void prefetch_to_read(const struct vnode_layer *layer, const struct bytes *keys, uint32_t count);
-/* The same, and also the memory that saving their records touches. */
+/* Prefetch what prefetch_to_read does, and the memory that saving the records touches. */
 void prefetch_to_write(const struct vnode_layer *layer, const struct bytes *keys, uint32_t count);
 /* Start to read the record of `key` into the cache, without its separate payload and without
  * waiting for it. Return false if it is cached, being read or unreadable, or if the key is a job's.

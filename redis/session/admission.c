@@ -24,7 +24,7 @@ enum {
     /* A pipeline starts so many requests in a row. If the room were spread over all pipelines, each
      * request would take a commit and a system call of its own. */
     PIPELINE_GRANTS = 16,
-    UNRIVALLED_GRANTS = 64,    /* The same, if nothing but other pipelines has to wait for that. */
+    UNRIVALLED_GRANTS = 64,    /* The length of a row while only other pipelines wait. */
     POSTPONED_ONE_IN = 8,      /* The least share of a queue's admissions for postponed sessions. */
     WAIT_MAX_TIMES = 5,        /* Of request-timeout-ms: the longest wait without other signs. */
     LARGE_WAIT_MAX_TIMES = 30, /* Few large requests fit in the window, so their queue is slow. */
