@@ -172,10 +172,17 @@ static void on_failure(struct campaign *campaign, uint64_t seed, const struct si
                    swarm.shape.nodes, swarm.shape.n, swarm.shape.r, swarm.shape.w,
                    check_name(failure->failed), failure->detail, command);
     report_failure(campaign, text);
+    /* Minimising can take minutes. A child does it, so that other failures are reported at once. */
+    pid_t child = fork();
+    ASSERT(child >= 0);
+    if (child > 0) {
+        return;
+    }
     unsigned trials = minimise(&options, failure->failed);
     sim_replay_command(&options, campaign->program, command);
     (void)snprintf(text, sizeof(text), "  minimised in %u runs: %s\n", trials, command);
     report_failure(campaign, text);
+    _exit(0);
 }
 
 /* Handle the exit of a worker. Return true if the worker was restarted. */
@@ -239,6 +246,9 @@ int campaign_run(const char *program, const struct sim_arguments *arguments)
             (void)poll(NULL, 0, POLL_MS);
         }
         print_progress(&campaign);
+    }
+    while (wait(NULL) > 0) {
+        /* The remaining children are minimising failures. */
     }
     if (tries_all_profiles(&campaign)) {
         print_seeds_by_profile(&campaign);
