@@ -70,6 +70,13 @@ def check_tag(tag):
     check(not changes, f"the working tree differs from {tag}:\n{changes}")
 
 
+def notes_of(changelog: str, version: str) -> str:
+    """Return the first section of the changelog, which must be that of this version."""
+    heading, _, text = changelog.split("\n## ")[1].partition("\n")
+    check_equal(heading, "Unreleased" if version.endswith("-dev") else version, "the first section of CHANGELOG.md")
+    return text.strip() + "\n"
+
+
 def make_chart(helm, repository, scratch):
     values = shutil.copytree(CHART, scratch / "chart") / "values.yaml"
     values.write_text(values.read_text().replace(LOCAL_REPOSITORY, repository))
@@ -188,6 +195,7 @@ def body():
     os.umask(0o022)
     shutil.rmtree(OUTPUT, ignore_errors=True)
     OUTPUT.mkdir(parents=True)
+    (OUTPUT / f"ringfort-{VERSION}-notes.md").write_text(notes_of((ROOT / "CHANGELOG.md").read_text(), VERSION))
     with tempfile.TemporaryDirectory(prefix="scratch-", dir=OUTPUT) as name:
         scratch = pathlib.Path(name)
         make_chart(given.helm, given.repository, scratch)

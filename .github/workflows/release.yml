@@ -1,5 +1,5 @@
 # Builds and verifies the files of a tag with ./dev release, and then publishes them.
-# This file passes actionlint, but it has not run on a hosted service.
+# This file has not run on a hosted service.
 name: Release
 
 on:
@@ -58,5 +58,8 @@ jobs:
           skopeo copy --all "oci-archive:ringfort-$version-image.tar" "docker://ghcr.io/${GITHUB_REPOSITORY,,}:$version"
       - name: Create the release with all files
         run: |
+          # The links of the changelog are relative to the repository.
+          sed -E "s|\]\(([^):#][^):]*)\)|]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/\1)|g" \
+            "ringfort-${GITHUB_REF_NAME#v}-notes.md" >"$RUNNER_TEMP/notes.md"
           gh release create "$GITHUB_REF_NAME" ./* --repo "$GITHUB_REPOSITORY" --verify-tag --title "Ringfort ${GITHUB_REF_NAME#v}" \
-            --notes "See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+            --notes-file "$RUNNER_TEMP/notes.md"

@@ -1,4 +1,4 @@
-"""Checks that the chart, the Compose file and the Debian package name the version of CMakeLists.txt.
+"""Checks that the chart, the Compose file, the changelog and the Debian package name the version of CMakeLists.txt.
 
     python3 -m tests.packaging.versions BUILD
 """
@@ -14,7 +14,7 @@ from chaos.support.checks import check, check_equal
 from chaos.support.processes import exit_of, module_command, run
 from tests.packaging.machines import ROOT
 from tests.support.cases import main, run_cases
-from tools.release import CHART, LOCAL_REPOSITORY, VERSION
+from tools.release import CHART, LOCAL_REPOSITORY, VERSION, notes_of
 
 
 def chart_and_compose_file_name_this_version_of_a_local_image(_):
@@ -50,6 +50,12 @@ def package_is_older_than_its_release_and_than_that_of_the_next_system(build):
     run(["dpkg", "--compare-versions", ours, "lt", f"{settings['VERSION']}-{system['ID']}100"])
 
 
+def notes_are_the_section_of_this_version_in_the_changelog(_: pathlib.Path) -> None:
+    check(notes_of((ROOT / "CHANGELOG.md").read_text(), VERSION).strip(), "the changelog has notes")
+    changelog = "# Changelog\n\n## 1.1.0\n\nUpgrade.\n\n### Fixes\n\n## 1.0.0\n\nOlder.\n"
+    check_equal(notes_of(changelog, "1.1.0"), "Upgrade.\n\n### Fixes\n", "the notes")
+
+
 def release_refuses_a_tag_of_another_version(_):
     number = VERSION.removesuffix("-dev")
     for tag in ["v1.0.0", number, f"v{number}-dev", *([f"v{number}"] if number != VERSION else [])]:
@@ -63,6 +69,7 @@ if __name__ == "__main__":
             [
                 chart_and_compose_file_name_this_version_of_a_local_image,
                 package_is_older_than_its_release_and_than_that_of_the_next_system,
+                notes_are_the_section_of_this_version_in_the_changelog,
                 release_refuses_a_tag_of_another_version,
             ],
             pathlib.Path(sys.argv[1]),
