@@ -33,12 +33,14 @@ class Device:
         self.directory = os.fspath(directory)
         self.outer = f"{self.directory}.outer"
         self.is_hung = False
-        # The watchdog has another session and another parent, so that it survives when a tree of processes is killed.
+        # The watchdog has another session, parent and environment, so that it survives when the processes of a test
+        # are killed by any of these.
         self.watchdog = subprocess.Popen(
             ["setsid", "--fork", "sh", "-c", WATCHDOG, "sh", self.outer, self.directory],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
+            env={"PATH": os.environ["PATH"]},
         )
 
     @classmethod

@@ -111,7 +111,7 @@ def chaos_scripts_run_without_the_source_tree(roots):
 def control_group():
     """Create a cgroup for the machines' instances of systemd, and remove it with all cgroups that they create."""
     parent = next(root for root in FREEZERS if os.path.exists(f"{root}/cgroup.controllers"))
-    group = pathlib.Path(tempfile.mkdtemp(prefix="ringfort-package-", dir=parent))
+    group = pathlib.Path(tempfile.mkdtemp(prefix=f"ringfort-package-{os.getpid()}-", dir=parent))
     try:
         yield group
     finally:

@@ -7,6 +7,7 @@ bugs for their time come first, so that most of the others run on the fixed code
 
 import dataclasses
 import pathlib
+import re
 
 from tests.compat.differential.reference import REDIS_7, VALKEY_9
 from tools.qualify.changes import Change
@@ -14,6 +15,24 @@ from tools.qualify.changes import Change
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FUZZERS = (ROOT / "tests/fuzz/CMakeLists.txt").read_text().count("\nfuzzer(")
 DIFFER_MODES = 8
+LAYERS = sorted(set(re.findall(r"(?m)^[a-z_]+", (ROOT / "cmake/layers.txt").read_text())) - {"chaos"})
+# The production code, and everything else that is compiled into ringfort-sim.
+SIMULATED = (*(f"{layer}/" for layer in LAYERS), "chaos/checkers/", "tests/sim/", "tests/lib/", "tests/mutants/list.h")
+MOVES = ("quorum/transfer/",)
+BULK_LOADS = (
+    "cli/bulk/",
+    "redis/command/admin/bulk_load.c",
+    "redis/command/admin/bulk_load.h",
+    "redis/command/data/bulk_write.c",
+    "redis/command/data/bulk_write.h",
+    "quorum/coordinator/bulk_request.c",
+    "quorum/coordinator/bulk_request.h",
+    "quorum/replica/bulk_write.c",
+    "quorum/replica/bulk_write.h",
+    "quorum/record/bulk.c",
+    "quorum/record/bulk.h",
+)
+NEW_SEEDS = "new seeds"
 # The unit tests of modules with threads, and the end-to-end tests that keep those threads busy.
 THREADED_UNITS = "test_disk test_log test_loop test_resolver test_trace_file test_wake test_rocks test_rocks_compaction test_rocks_filters"
 THREADED_TESTS = (
@@ -38,6 +57,9 @@ class Step:
     repeats_after: Change | None = None  # The kind of change after which the step is repeated even if it has passed.
     # The folders and files that this step exists to run or test. It is repeated after a change of these too.
     own_files: tuple = ()
+    # The step continues until so many new seeds have run since the last change of its own files.
+    seeds_min: int = 0
+    replay: str = ""  # The command of such a step that runs a failed seed again, with its {arguments}.
     reads_manual: bool = False  # Any change of the manual can fix a failure of this step.
     repeats_last: bool = False  # A repetition waits until all other steps have passed.
     is_alone: bool = False  # The step waits until the machine is idle.
@@ -112,9 +134,12 @@ STEPS = [
         "The simulator, with all fault profiles",
         "./dev sim --minutes {minutes} --seed {seed}",
         10,
-        repeats_after=Change.CODE,
-        counts={"seeds": counted("sim_runs")},
-        failure=r"^SEED=.*\n  replay: .*",
+        own_files=SIMULATED,
+        seeds_min=50_000,
+        replay="./dev sim {arguments}",
+        # The totals, or else the last line of progress.
+        counts={NEW_SEEDS: r"(?s)\A.*\b(\d+) (?:runs|seeds), \d+ failed"},
+        failure=r"^(FAILED .*\n)?SEED=.*\n *replay: .*",
     ),
     chaos(
         "bad-week",
@@ -296,10 +321,10 @@ STEPS = [
     ),
     Step(
         "soak",
-        "8 GB and 24 million keys per node with 1 GB of memory, through restarts and moves, on an idle machine",
+        "8 GB and 24 million keys per node with 1 GB of memory, through restarts and moves",
         "./dev soak --size 8gb --keys 24m --memory 1gb --rate 1500 --minutes 60",
         80,
-        own_files=("tests/soak/",),
+        own_files=("tests/soak/", "storage/", *MOVES, *BULK_LOADS),
         is_alone=True,
         counts={"keys checked": r"^keys_checked: (\d+)$"},
     ),

@@ -15,14 +15,14 @@ MANUAL_FILES = r".*\.md|docs/.*|mkdocs\.yml"
 FORMAT_FOLDERS = ("quorum/record/", "storage/", "cli/backup/", "tests/upgrade/")
 # Elsewhere, a module has a format if it encodes or decodes numbers, declares a message, or names a feature level.
 FORMAT_CODE = r"\b(buf_put|reader)_(u8|be\d+|varint)\(|\bbe\d+_(at|set)\(|\bschema_(read|write)\(|\bFIELD_[A-Z]+\(|\bFEATURE_LEVEL_"
-VERSION_LINE = r"(?m)^(?:project\(|set\(RINGFORT_VERSION ).*"
+VERSION_NUMBER = r"(?m)^project\(ringfort VERSION ([\d.]+)"
 
 
 class Change(enum.Enum):
     MANUAL = enum.auto()  # A page, or another file of the manual.
     CODE = enum.auto()  # Any other file, including the tests and the build.
     FORMAT = enum.auto()  # Code that may define a wire or disk format. It counts as CODE too.
-    VERSION = enum.auto()  # The version number. It counts as CODE too.
+    VERSION = enum.auto()  # The version number, without its suffix. It counts as CODE too.
 
 
 def git(root, *words):
@@ -74,7 +74,7 @@ def since(root, commit):
         kinds.add(Change.CODE)
         if Change.FORMAT not in kinds and may_define_format(root, commit, path):
             kinds.add(Change.FORMAT)
-    before, now = (re.findall(VERSION_LINE, text) for text in texts(root, commit, "CMakeLists.txt"))
+    before, now = (re.findall(VERSION_NUMBER, text) for text in texts(root, commit, "CMakeLists.txt"))
     if before != now:
         kinds.add(Change.VERSION)
     return kinds

@@ -3,13 +3,16 @@
 The same command resumes after an interruption, also in another clone if the report and its record were committed. A
 larger --minutes continues a finished run.
 After a fix, it repeats the steps that have failed, those that --list shows for that kind of change, and those whose
-own files have changed, such as `chart` after a change of the Helm chart.
+own files have changed, such as `chart` after a change of the Helm chart. The step `sim` continues until enough new
+seeds have run on the current code.
 The exit status is 0 if every step has passed, and none is left to repeat.
 """
 
 import argparse
 import contextlib
+import dataclasses
 import datetime
+import json
 import os
 import pathlib
 import random
@@ -20,19 +23,20 @@ import subprocess
 import sys
 import time
 
-from tools.qualify import campaigns, changes, excuses, report
+from tools.qualify import campaigns, changes, cleanup, excuses, report
 from tools.qualify.changes import Change, git
-from tools.qualify.record import Record, State
+from tools.qualify.record import Record, Run, State
 
 PAGE = "docs/internals/qualification.md"
 EXCUSES = "docs/internals/excuses.md"
 RECORD = PAGE.removesuffix(".md") + ".json"
-MARK = "RINGFORT_QUALIFICATION"  # The processes of a step inherit this variable.
+# A run takes consecutive seeds from the start of a block, which is larger than any run. The blocks lie above the seeds
+# that the simulator draws for itself, and are so many that two clones do not draw the same.
+BLOCK_SEEDS, BLOCKS = 10**7, range(10**6, 9 * 10**8)
 RUN_MIN_S = 60
 IDLE_WINDOW_S, IDLE_CORES = 5, 0.25
 PROGRESS_S = 30
 HANG_FACTOR, HANG_MARGIN_S = 4, 600  # A command that takes so much longer than expected has failed.
-STOP_S = 20
 
 
 class Refusal(Exception):
@@ -70,7 +74,7 @@ def stop(process):
     for number in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
             os.killpg(process.pid, number)
-            process.wait(STOP_S)
+            process.wait(cleanup.STOP_S)
 
 
 class Qualification:
@@ -79,6 +83,8 @@ class Qualification:
         self.chosen = chosen  # The steps that may run now. The report covers all steps.
         self.directory = root / "build/qualify"
         self.path = root / RECORD
+        self.running = self.directory / "running.json"  # Describes a run of new seeds until that is in the record.
+        self.mark = f"{self.directory}/{os.getpid()}/"
         self.record = None
         self.changes = {}  # For each earlier commit of the record, the kinds of change since.
         self.paths = {}  # For the same commits, the files that have changed.
@@ -102,18 +108,23 @@ class Qualification:
         head = git(self.root, "rev-parse", "HEAD")
         self.require_tree_of(head)
         shutil.rmtree(self.directory, ignore_errors=True)
-        self.record = Record(head, machine(), datetime.date.today().isoformat())
+        Record(head, machine(), datetime.date.today().isoformat()).save(self.path)
 
-    def load(self):
-        """Continue the record on the current commit."""
+    def load(self, others=()):
+        """Continue the record on the current commit, with the runs of the records at the paths `others`."""
         head = git(self.root, "rev-parse", "HEAD")
         self.require_tree_of(head)
         try:
             self.record = Record.load(self.path)
+            self.record_interrupted_run()
+            for path in others:
+                self.record.merge(Record.load(path))
             commits = {self.record.commit, *(run.commit for run in self.record.runs)}
+            depths = {commit: int(git(self.root, "rev-list", "--count", commit)) for commit in commits}
+            self.record.runs.sort(key=lambda run: depths[run.commit])  # Merged runs can be older than ours.
             self.changes = {commit: changes.since(self.root, commit) for commit in commits}
             self.paths = {commit: changes.changed_paths(self.root, commit) for commit in commits}
-        except (OSError, TypeError, ValueError, subprocess.CalledProcessError) as problem:
+        except (OSError, KeyError, TypeError, ValueError, subprocess.CalledProcessError) as problem:
             raise Refusal(f"cannot read the record or its commits ({problem}); --restart begins a new one") from problem
         if any(Change.VERSION in kinds for kinds in self.changes.values()):
             raise Refusal("the record is that of another version; --restart begins a new one")
@@ -129,6 +140,8 @@ class Qualification:
     def may_be_fixed(self, step, run):
         """Return whether a change since a failed run can affect the step. A rare failure could otherwise vanish
         with the correction of a page, because the repetition happens to pass."""
+        if run.replays():  # Nothing but its own files can change the result of a seed.
+            return self.own_files_have_changed(step, run)
         kinds = self.changes_since(run)
         return (
             Change.CODE in kinds
@@ -136,13 +149,28 @@ class Qualification:
             or self.own_files_have_changed(step, run)
         )
 
+    def stands(self, step: campaigns.Step, run: Run) -> bool:
+        """Return whether the run has a failure that no change since can have fixed."""
+        return bool(run.failures) and not self.may_be_fixed(step, run)
+
+    def latest_runs(self, step: campaigns.Step) -> list[Run]:
+        """Return the runs that make up the state of a step, and that the report shows."""
+        runs = self.record.runs_of(step)
+        if step.seeds_min:
+            current = [run for run in runs if not self.own_files_have_changed(step, run)]
+            return [run for run in current if not run.failures or self.stands(step, run)]
+        return [run for run in runs if run.commit == runs[-1].commit or self.stands(step, run)]
+
     def state(self, step):
         """Return what the runs of a step say about the current commit."""
         runs = self.record.runs_of(step)
         if not runs:
             return State.NOT_RUN
-        if any(run.failures and not self.may_be_fixed(step, run) for run in runs):
+        if any(self.stands(step, run) for run in runs):
             return State.FAILED
+        if step.seeds_min:
+            seeds = sum(run.counts.get(campaigns.NEW_SEEDS, 0) for run in self.latest_runs(step))
+            return State.PASSED if seeds >= step.seeds_min else State.INCOMPLETE
         last = runs[-1]
         if last.failures or step.repeats_after in self.changes_since(last) or self.own_files_have_changed(step, last):
             return State.OUTDATED
@@ -154,7 +182,7 @@ class Qualification:
     # -- The schedule.
 
     def due_steps(self):
-        return [step for step in self.chosen if self.state(step) in (State.NOT_RUN, State.OUTDATED)]
+        return [step for step in self.chosen if self.state(step) not in (State.PASSED, State.FAILED)]
 
     def next_run(self, total_s):
         """Return the next step and its expected seconds, or None if the work is done."""
@@ -174,9 +202,19 @@ class Qualification:
         return None
 
     def seed_for(self, step):
-        """Return a new seed, or that of the last run if it has failed. A new seed could pass without any fix."""
+        """Return a new seed, or that of the last run if it has failed. A new seed could pass without any fix.
+        A step that counts its seeds always gets new ones, and has replays instead."""
         runs = self.record.runs_of(step)
+        if step.seeds_min:
+            while (seed := random.choice(BLOCKS) * BLOCK_SEEDS) in {run.seed for run in runs}:
+                pass
+            return seed
         return runs[-1].seed if runs and runs[-1].failures else random.randrange(1 << 30)
+
+    def replays(self, step: campaigns.Step) -> list[str]:
+        """Return a command for each seed that has ever failed. It discards the totals, so that the seed does not count."""
+        failed = dict.fromkeys(arguments for run in self.record.runs_of(step) for arguments in run.replays())
+        return [f"{step.replay.format(arguments=arguments)} >/dev/null" for arguments in failed if step.replay]
 
     def remaining(self, total_s):
         return max(total_s - self.record.seconds(), sum(60 * step.minutes for step in self.due_steps()))
@@ -185,25 +223,37 @@ class Qualification:
 
     def kill_leftovers(self):
         """Kill the processes of earlier steps that have left their process group, or have outlived an interruption."""
-        mark = f"{MARK}={self.directory}".encode()
-        for path in pathlib.Path("/proc").glob("[0-9]*"):
-            with contextlib.suppress(OSError):
-                if mark in (path / "environ").read_bytes().split(b"\0"):
-                    os.kill(int(path.name), signal.SIGKILL)
+        cleanup.kill_marked(f"{self.directory}/")
+
+    def output_of(self, log: pathlib.Path) -> str:
+        return log.read_text(errors="replace").replace(f"{self.root}/", "")
+
+    def record_interrupted_run(self) -> None:
+        """Record what an unfinished run of new seeds has found. After a SIGKILL, the next start does this."""
+        if not self.running.exists():
+            return
+        start = json.loads(self.running.read_text())
+        step, log = next(step for step in self.steps if step.name == start["step"]), self.directory / start.pop("log")
+        if log.exists() and start["seed"] not in {run.seed for run in self.record.runs_of(step)}:
+            if any(map(step.owns, changes.changed_paths(self.root, start["commit"]))):
+                step = dataclasses.replace(step, counts={})  # It is unknown on which code the seeds have passed.
+            seconds = log.stat().st_mtime - self.running.stat().st_mtime
+            self.record.add_interrupted(step, start, seconds, self.output_of(log))
+            self.record.save(self.path)
+        self.running.unlink()
 
     def execute(self, command, log, expected_s, left_s):
         """Run a command with its output in `log`. Return how it has failed, or an empty string."""
         began = time.monotonic()
         with log.open("w") as output:
             process = subprocess.Popen(
-                command,
-                shell=True,
+                [*cleanup.isolation(), "sh", "-c", command],
                 cwd=self.root,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
                 start_new_session=True,
-                env={**os.environ, MARK: str(self.directory)},
+                env={**os.environ, cleanup.MARK: self.mark},
             )
         try:
             while True:
@@ -229,12 +279,20 @@ class Qualification:
     def run(self, total_s):
         self.directory.mkdir(parents=True, exist_ok=True)
         self.kill_leftovers()
+        with cleanup.guarded(self.mark):
+            try:
+                self.run_steps(total_s)
+            finally:
+                self.record_interrupted_run()
+                self.save()
+
+    def run_steps(self, total_s: float) -> None:
         while (planned := self.next_run(total_s)) is not None:
             step, seconds = planned
             if missing := [program for program in step.programs if not shutil.which(program)]:
                 raise Refusal(f"the step {step.name} needs {', '.join(missing)}; add that to the PATH, and resume")
             seed = self.seed_for(step)
-            command = step.command_for(seconds, seed)
+            command = " && ".join([*self.replays(step), step.command_for(seconds, seed)])
             log = self.directory / f"{len(self.record.runs) + 1:03}-{step.name.replace('/', '-')}.log"
             left_s = self.remaining(total_s)
             print(
@@ -243,26 +301,29 @@ class Qualification:
             )
             if step.is_alone:
                 wait_until_idle()
+            if step.seeds_min:
+                log.unlink(missing_ok=True)
+                start = {"step": step.name, "commit": self.record.commit, "command": command, "seed": seed}
+                self.running.write_text(json.dumps({**start, "log": log.name}))
             began = time.monotonic()
             problem = self.execute(command, log, seconds, left_s)
             took = time.monotonic() - began
             self.require_tree_of(self.record.commit)
-            run = self.record.add(
-                step, command, took, problem, log.read_text(errors="replace").replace(f"{self.root}/", ""), seed
-            )
+            run = self.record.add(step, command, took, problem, self.output_of(log), seed)
             if machine() not in self.record.machine:
                 self.record.machine += f"; from the step {step.name} also {machine()}"
             self.save()
-            numbers = ", ".join(str(failure.number) for failure in run.failures)
+            self.running.unlink(missing_ok=True)
             print(
-                f"   {f'FAILED ({numbers}); see {log.relative_to(self.root)}' if numbers else 'passed'} "
+                f"   {f'FAILED; see {log.relative_to(self.root)}' if run.failures else 'passed'} "
                 f"after {report.duration(took)}. {report.amount([run])}",
                 flush=True,
             )
 
     def save(self):
         self.record.save(self.path)
-        (self.root / PAGE).write_text(report.page(self.record, self.steps, self.states()))
+        latest = dataclasses.replace(self.record, runs=[run for step in self.steps for run in self.latest_runs(step)])
+        (self.root / PAGE).write_text(report.page(latest, self.steps, self.states()))
         (self.root / EXCUSES).write_text(self.excuses)
 
 
@@ -288,6 +349,14 @@ def arguments(words, steps):
         "--restart", action="store_true", help="discard the record, and begin again on the current commit"
     )
     action.add_argument(
+        "--merge",
+        nargs="+",
+        type=pathlib.Path,
+        default=[],
+        metavar="RECORD",
+        help=f"add the runs of other clones, from their files {RECORD}, and run nothing",
+    )
+    action.add_argument(
         "--list", action="store_true", help="show the steps, the change after which each repeats, and their commands"
     )
     return parser.parse_args(words)
@@ -306,11 +375,11 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
         return 0
     try:
         by_name = {step.name: step for step in steps}
-        qualification = Qualification(root, steps, [by_name[name] for name in given.only or by_name])
+        chosen = [] if given.merge else [by_name[name] for name in given.only or by_name]
+        qualification = Qualification(root, steps, chosen)
         if given.restart or not qualification.path.exists():
             qualification.begin()
-        else:
-            qualification.load()
+        qualification.load(given.merge)
         qualification.run(60 * given.minutes)
     except Refusal as refusal:
         print(f"qualify: {refusal}", file=sys.stderr)
@@ -318,7 +387,6 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
     except KeyboardInterrupt:
         print("\nInterrupted. The same command resumes with this step.", file=sys.stderr)
         return 130
-    qualification.save()
     sentence, has_passed = report.verdict(qualification.record, qualification.states())
     print(f"{sentence} See {PAGE}.")
     return 0 if has_passed else 1

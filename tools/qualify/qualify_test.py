@@ -3,15 +3,20 @@
 import contextlib
 import dataclasses
 import io
+import os
 import pathlib
 import re
+import shutil
+import signal
 import subprocess
+import sys
 import tempfile
 import unittest
 from unittest import mock
 
+from chaos.support.waiting import wait_until
 from tools import coverage
-from tools.qualify import excuses, qualify, report
+from tools.qualify import cleanup, excuses, qualify, report
 from tools.qualify.campaigns import STEPS, Step
 from tools.qualify.record import Record, State
 
@@ -31,12 +36,50 @@ STAND_INS = [
         command=f"echo {step.name} >>build/ran; ! test -f broken/{step.name}",
         is_alone=False,
         programs=(),
+        seeds_min=0,
         counts={},
         summary="",
         excerpts=(),
     )
     for step in STEPS
 ]
+# Prints what ringfort-sim does. A campaign has 20,000 seeds, of which the first fails if node/bug exists. The replay of a
+# seed fails if node/old_bug exists. With build/signal, the campaign sends that signal to the qualification.
+FAKE_SIMULATOR = """echo "$*" >>build/calls
+if [ $1 = --seed ]; then
+    echo '1 runs, 0 failed; 9 commands done'
+    test ! -f node/old_bug && exit
+    printf 'FAILED lost: again\\nSEED=%s nodes 3\\nreplay: sim --seed %s --aim hot --trace\\n' $2 $2 >&2
+    exit 1
+fi
+test ! -f node/bug || printf 'SEED=%s nodes 3 FAILED lost: a key\\n  replay: sim --seed %s --aim hot --trace\\n' $4 $4
+echo '   10 s, 590 s left: 700 seeds, 0 failed, 30000 seeds per CPU hour'
+test ! -f build/signal || { kill -$(cat build/signal) $(cat build/pid); rm build/signal; exec sleep 600; }
+echo '20000 runs, 0 failed; 9 commands done'
+test ! -f node/bug
+"""
+SIM = next(step for step in STEPS if step.name == "sim")
+SIM = dataclasses.replace(
+    SIM, command=SIM.command.replace("./dev", "exec sh"), replay=SIM.replay.replace("./dev", "sh")
+)
+CAN_MOUNT = cleanup.isolation() and os.access("/dev/loop-control", os.W_OK) and shutil.which("mkfs.ext4")
+# Leaves a mount, a loop device that hangs with a process that waits for it, and a frozen cgroup.
+HANGING_STEP = """
+import os, pathlib, subprocess, time
+from chaos import nodes
+from chaos.support import device
+device.SIZE = 256 << 20
+disk = device.Device.mount("build/disk")
+subprocess.run("mkfs.ext4 -q build/image 4M; mkdir -p build/m; mount -o loop build/image build/m", shell=True, check=True)
+group = nodes.make_freezer(f"ringfort-chaos-{os.getpid()}-1") if nodes.can_freeze() else ""
+if group:
+    nodes.write(f"{group}/cgroup.procs", str(subprocess.Popen(["sleep", "600"], start_new_session=True).pid))
+    nodes.write(f"{group}/cgroup.freeze", "1")
+disk.hang()
+subprocess.Popen("echo x >build/disk/file; sync build/disk/file", shell=True, start_new_session=True)
+pathlib.Path("build/step").write_text(f"{os.getpid()} {group}\\n")
+time.sleep(600)
+"""
 SIMULATOR, SKIPPED = (name for _, name, _ in excuses.TABLES)
 CHECKERS = {
     SIMULATOR: """#define PAGE "errors.md"
@@ -100,6 +143,133 @@ class QualifyTest(unittest.TestCase):
     def page(self):
         return (self.root / qualify.PAGE).read_text()
 
+    def start(self, step: Step) -> subprocess.Popen:
+        """Begin a qualification in a process of its own, whose number is in build/pid."""
+        program = f"""import os, pathlib, signal, sys
+from tools.qualify import qualify
+from tools.qualify.campaigns import Step
+for number in signal.SIGINT, signal.SIGTERM:
+    signal.signal(number, signal.default_int_handler)
+root = pathlib.Path(sys.argv[1])
+(root / "build").mkdir(exist_ok=True)
+(root / "build/pid").write_text(str(os.getpid()))
+sys.exit(qualify.main([], root, [{step!r}]))"""
+        process = subprocess.Popen(
+            [sys.executable, "-B", "-c", program, self.root],
+            env={**os.environ, "PYTHONPATH": str(qualify.campaigns.ROOT)},
+            stdout=subprocess.DEVNULL,
+        )
+        self.addCleanup(process.wait)
+        self.addCleanup(process.terminate)
+        return process
+
+    def simulate(self, status: int) -> list[list[str]]:
+        """Qualify with the fake simulator, and return the arguments of its calls."""
+        calls = self.root / "build/calls"
+        calls.unlink(missing_ok=True)
+        self.assertEqual(self.qualify([SIM], "--minutes", "0"), status)
+        return [line.split() for line in calls.read_text().splitlines()] if calls.exists() else []
+
+    def test_the_simulator_continues_until_it_has_enough_new_seeds(self) -> None:
+        self.commit("sim", FAKE_SIMULATOR)
+        seeds = sorted(int(call[3]) for call in self.simulate(0))
+        self.assertEqual(len(seeds), 3)
+        self.assertGreaterEqual(min(b - a for a, b in zip([1 << 32, *seeds], seeds)), qualify.BLOCK_SEEDS)
+        self.assertIn("| 60,000 new seeds | Passed |", self.page())
+        for seeds_min, status in ((60_000, 0), (60_001, 1)):
+            step = dataclasses.replace(SIM, seeds_min=seeds_min)
+            self.assertEqual(self.qualify([step], "--merge", str(self.root / qualify.RECORD)), status)
+        self.assertIn("| 60,000 new seeds | **To be continued** up to 60,001 |", self.page())
+
+    def test_only_simulated_code_restarts_the_count_of_seeds(self) -> None:
+        self.commit("sim", FAKE_SIMULATOR)
+        self.commit("CMakeLists.txt", 'project(ringfort VERSION 3.0.0)\nset(RINGFORT_VERSION "3.0.0-dev")')
+        self.simulate(0)
+        self.commit("CMakeLists.txt", 'project(ringfort VERSION 3.0.0)\nset(RINGFORT_VERSION "3.0.0")')
+        for name in ("docs/guide.md", "quorum/README.md", "tests/e2e/a.py", "tools/lint.py", "chaos/lab.py"):
+            self.commit(name, "Changed")
+        self.assertEqual(self.simulate(0), [])
+        for name in ("base/list.h", "tests/sim/sim.c"):
+            commit = self.commit(name, "Changed")
+            self.assertEqual(len(self.simulate(0)), 3, name)
+            self.assertRegex(self.page(), rf"\| {commit} \| \d+ s \| 60,000 new seeds \| Passed")
+
+    def test_the_simulator_owns_every_file_that_it_includes(self) -> None:
+        root = qualify.campaigns.ROOT
+        files = [path for name in SIM.own_files for path in (root / name).rglob("*.[ch]")]
+        texts = [path.read_text() for path in files if not path.is_relative_to(root / "tests/sim/gossip")]
+        included = {name for text in texts for name in re.findall(r'(?m)^#include "(.*)"', text)}
+        self.assertIn("tests/mutants/list.h", included)
+        self.assertEqual({name for name in included if (root / name).exists() and not SIM.owns(name)}, set())
+
+    def test_a_failed_seed_is_replayed_after_a_fix_and_does_not_count(self) -> None:
+        self.commit("sim", FAKE_SIMULATOR)
+        self.commit("node/bug")
+        ((*_, failed),) = self.simulate(1)
+        self.commit("tools/lint.py", "No fix")
+        self.assertEqual(self.simulate(1), [])
+        self.assertIn("| 20,000 new seeds | **Failed:** [1](#failure-1) |", self.page())
+        replay = ["--seed", failed, "--aim", "hot"]
+        (self.root / "node/bug").unlink()
+        self.commit("node/old_bug")
+        self.assertEqual(self.simulate(1), [replay])
+        self.assertIn("| 0 new seeds | **Failed:** [1](#failure-1) |", self.page())
+        (self.root / "node/old_bug").unlink()
+        self.commit("node/fix.c")
+        calls = self.simulate(0)
+        self.assertEqual(calls[::2], [replay] * 3)
+        self.assertIn("| 60,000 new seeds | Passed |", self.page())
+        self.assertNotIn(failed, [call[3] for call in calls[1::2]] + re.findall(r"\d+", self.page()))
+
+    def test_an_interrupted_simulator_keeps_its_seeds_and_its_failures(self) -> None:
+        self.commit("sim", FAKE_SIMULATOR)
+        (self.root / "build").mkdir()
+        for name, status, cells in (
+            ("node/good.c", 0, "| 60,700 new seeds | Passed |"),
+            ("node/bug", 1, "| 700 new seeds | **Failed:** [1](#failure-1) |"),
+        ):
+            for number in (signal.SIGINT, signal.SIGKILL):
+                self.commit(name, number.name)
+                (self.root / "build/signal").write_text(str(number.value))
+                self.assertNotEqual(self.start(SIM).wait(), 0)
+                self.simulate(status)
+                self.assertIn(cells, self.page())
+
+    def test_the_records_of_clones_are_merged(self) -> None:
+        steps, other = [GOOD, FIXABLE, SILENT], self.root / "build/other.json"
+        self.assertEqual(self.qualify(steps, "--only", "fixable", "good/one"), 1)
+        (self.root / qualify.RECORD).rename(other)
+        second = self.commit("fix")
+        self.assertEqual(self.qualify(steps, "--only", "fixable"), 1)
+        self.assertEqual(self.qualify(steps, "--merge", str(other), str(other)), 1)
+        self.assertEqual(len(Record.load(self.root / qualify.RECORD).runs), 3)
+        self.assertEqual(self.rows("fixable"), [(second, "Passed")])
+        self.assertIn("because these steps have not run: silent.", self.page())
+
+    def loop_devices(self) -> list[str]:
+        listed = subprocess.run(["losetup", "-a"], capture_output=True, text=True, check=True).stdout
+        return listed.splitlines()
+
+    @unittest.skipUnless(CAN_MOUNT, "needs root, loop devices and mkfs.ext4")
+    def test_an_interruption_leaves_no_loop_device_mount_or_cgroup(self) -> None:
+        self.commit("hang.py", HANGING_STEP)
+        note = self.root / "build/step"
+        for victim, number in (("tool", signal.SIGINT), ("tool", signal.SIGKILL), ("step", signal.SIGKILL)):
+            note.unlink(missing_ok=True)
+            tool = self.start(Step("hang", "", f"exec {sys.executable} -B hang.py", 1))
+            wait_until(lambda: note.exists() and note.read_text().endswith("\n"), "the device hangs", 300)
+            step, *groups = note.read_text().split()
+            devices = {line.partition(" (")[0] for line in self.loop_devices() if str(self.root) in line}
+            self.assertEqual(len(devices), 3)
+            self.assertNotIn(str(self.root), pathlib.Path("/proc/mounts").read_text())
+            os.kill(tool.pid if victim == "tool" else int(step), number)
+            tool.wait()
+            wait_until(lambda: not any(map(os.path.exists, groups)), "the cgroup is removed", 300)
+            # A device is known by the inode of its image, whose path changes with an unmount.
+            wait_until(
+                lambda: not devices & {line.partition(" (")[0] for line in self.loop_devices()}, "no device", 300
+            )
+
     def test_an_interrupted_run_resumes_without_repeating_a_step(self):
         qualify.signal.signal(qualify.signal.SIGINT, qualify.signal.default_int_handler)
         self.assertEqual(self.qualify([GOOD, INTERRUPTED]), 130)
@@ -144,18 +314,19 @@ class QualifyTest(unittest.TestCase):
         (self.root / "broken/crash").unlink()
         second = self.commit("node/loop.c", "int fixed;")
         self.assertEqual(self.steps_that_run(), ["test/short", "sim", "bad-week", "crash", "test"])
-        self.assertEqual(self.rows("crash"), [(first, "**Failed:** [1](#failure-1)"), (second, "Passed")])
-        self.assertEqual(self.rows("sim"), [(first, "Passed"), (second, "Passed")])
+        self.assertEqual(self.rows("crash"), [(second, "Passed")])
+        self.assertEqual(self.rows("sim"), [(second, "Passed")])
         self.assertEqual(self.rows("fuzz"), [(first, "Passed")])
-        for text in (f"**Commit:** {second}", f"{len(STEPS) - 5} ran only on earlier", f"crash, on commit {first}"):
+        for text in (f"**Commit:** {second}", f"{len(STEPS) - 5} of them on an earlier commit"):
             self.assertIn(text, self.page())
+        self.assertNotIn("Failure", self.page())
 
     def test_a_changed_page_repeats_only_the_tests_of_the_manual(self):
         first = self.commit("docs/guide.md", "A sentence.")
         self.steps_that_run()
         second = self.commit("docs/guide.md", "A better sentence.")
         self.assertEqual(self.steps_that_run(), ["test/manual"])
-        self.assertEqual(self.rows("test/manual"), [(first, "Passed"), (second, "Passed")])
+        self.assertEqual(self.rows("test/manual"), [(second, "Passed")])
         self.assertEqual(self.rows("test"), [(first, "Passed")])
 
     def test_a_changed_page_does_not_clear_the_failure_of_a_campaign(self):
@@ -179,8 +350,12 @@ class QualifyTest(unittest.TestCase):
     def test_a_step_is_repeated_if_its_own_files_change(self):
         self.steps_that_run()
         for name, repeated in (
-            ("tests/crash/crash.py", ["test/short", "sim", "bad-week", "crash", "test"]),
-            ("packaging/helm/ringfort/values.yaml", ["test/short", "sim", "bad-week", "package", "chart", "test"]),
+            ("tests/crash/crash.py", ["test/short", "bad-week", "crash", "test"]),
+            ("packaging/helm/ringfort/values.yaml", ["test/short", "bad-week", "package", "chart", "test"]),
+            ("quorum/transfer/push.c", ["test/short", "sim", "bad-week", "soak", "test"]),
+            ("cli/bulk/loader.c", ["test/short", "sim", "bad-week", "soak", "test"]),
+            ("storage/rocks.c", ["test/short", "sim", "bad-week", "upgrade", "soak", "test"]),
+            ("storage/README.md", ["test/manual"]),
             ("docs/operating/deploy.md", ["test/manual", "package"]),
             ("model/README.md", ["test/manual"]),
         ):
@@ -206,11 +381,11 @@ class QualifyTest(unittest.TestCase):
     def test_the_whole_suite_is_repeated_only_when_nothing_else_fails(self):
         first = self.commit("node/loop.c")
         self.steps_that_run()
-        self.commit("broken/sim")
-        self.assertEqual(self.steps_that_run(status=1), ["test/short", "sim", "bad-week"])
-        self.assertEqual(self.rows("test"), [(first, "Passed"), ("", "**To be repeated**")])
+        self.commit("broken/bad-week")
+        self.assertEqual(self.steps_that_run(status=1), ["test/short", "bad-week"])
+        self.assertEqual(self.rows("test"), [(first, "**To be repeated**")])
         self.assertIn("must be repeated: test.", self.page())
-        (self.root / "broken/sim").unlink()
+        (self.root / "broken/bad-week").unlink()
         self.commit("node/loop.c", "int fixed;")
         self.assertEqual(self.steps_that_run(), ["test/short", "sim", "bad-week", "test"])
 
@@ -237,6 +412,7 @@ class QualifyTest(unittest.TestCase):
         (self.root / "fix").unlink()
         self.commit("CHANGELOG.md", "The fix was withdrawn.")
         self.assertEqual(self.qualify([FIXABLE]), 1)
+        self.assertIn("FAILED: a", self.page())
 
     def test_a_fix_must_be_committed(self):
         self.assertEqual(self.qualify([FIXABLE]), 1)

@@ -6,8 +6,11 @@ import json
 import os
 import re
 
+from tools.qualify.campaigns import Step
+
 FAILURE_LINES_MAX = 12
 LINE_MAX = 200
+REPLAY = r"(?m)^ *replay: \S+ (--seed [\w ,-]+?)(?: --trace)?$"
 
 
 class State(enum.Enum):
@@ -17,11 +20,11 @@ class State(enum.Enum):
     PASSED = enum.auto()  # On that commit, or on an earlier one if no change since calls for a repetition.
     FAILED = enum.auto()
     OUTDATED = enum.auto()  # The step must be repeated.
+    INCOMPLETE = enum.auto()  # The step needs more seeds.
 
 
 @dataclasses.dataclass
 class Failure:
-    number: int
     text: str
 
 
@@ -40,6 +43,10 @@ class Run:
     seed: int = 0  # The value of {seed}, if the command has one.
     test_seconds: dict = dataclasses.field(default_factory=dict)  # The duration of each test, by its name.
 
+    def replays(self) -> list[str]:
+        """Return the arguments with which the simulator repeats each seed that has failed."""
+        return [arguments for failure in self.failures for arguments in re.findall(REPLAY, failure.text)]
+
 
 @dataclasses.dataclass
 class Record:
@@ -52,7 +59,7 @@ class Record:
     def load(path):
         record = Record(**json.loads(path.read_text()))
         record.runs = [
-            Run(**{**run, "failures": [Failure(**failure) for failure in run["failures"]]}) for run in record.runs
+            Run(**{**run, "failures": [Failure(failure["text"]) for failure in run["failures"]]}) for run in record.runs
         ]
         return record
 
@@ -67,8 +74,20 @@ class Record:
     def seconds(self):
         return sum(run.seconds for run in self.runs)
 
-    def failures(self):
-        return [(run, failure) for run in self.runs for failure in run.failures]
+    def merge(self, other: "Record") -> None:
+        """Add the runs of another clone that this record lacks."""
+        self.runs += [run for run in other.runs if run not in self.runs]
+        if other.machine not in self.machine:
+            self.machine += f"; also {other.machine}"
+
+    def add_interrupted(self, step: Step, start: dict, seconds: float, output: str) -> None:
+        """Record the seeds and the failures of an unfinished run. `start` has its step, commit, command and seed."""
+        counts = {unit: total(pattern, output) for unit, pattern in step.counts.items()}
+        failures = [Failure(shortened(match[0])) for match in re.finditer(step.failure, output, re.MULTILINE)]
+        if failures or any(counts.values()):
+            self.runs.append(
+                Run(**start, seconds=round(seconds, 1), counts=counts, summary="", excerpts=[], failures=failures)
+            )
 
     def add(self, step, command, seconds, problem, output, seed=0):
         """Record a run with this output. `problem` says how the command has failed, or is empty. Return the run."""
@@ -82,8 +101,7 @@ class Record:
             texts = ["The command has succeeded, but reports that it did nothing, or only a part."]
         elif not problem and len(excerpts) < len(step.excerpts):
             texts = ["The command has succeeded, but its output lacks a part that the report quotes."]
-        first = len(self.failures()) + 1
-        failures = [Failure(first + i, shortened(text)) for i, text in enumerate(dict.fromkeys(texts))]
+        failures = [Failure(shortened(text)) for text in dict.fromkeys(texts)]
         times = re.findall(step.test_time, output, re.MULTILINE) if step.test_time else []
         self.runs.append(
             Run(

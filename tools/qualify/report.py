@@ -1,7 +1,6 @@
 """Turns the record of a qualification into docs/internals/qualification.md."""
 
 import collections
-import itertools
 
 from tools.qualify.record import State
 
@@ -19,30 +18,29 @@ def amount(runs):
     return ", ".join(f"{value:,} {unit}" for unit, value in counts.items()) or runs[-1].summary
 
 
-def result(runs):
-    numbers = [f"[{failure.number}](#failure-{failure.number})" for run in runs for failure in run.failures]
-    return f"**Failed:** {', '.join(numbers)}" if numbers else "Passed"
+def row(step, record, state):
+    """Return the cells of a step. Its figures are those of its last commit, or of all seeds that count."""
+    runs = record.runs_of(step)
+    numbers = [number for number, run, _ in numbered_failures(record) if run.step == step.name]
+    results = [f"**Failed:** {', '.join(f'[{number}](#failure-{number})' for number in numbers)}"] if numbers else []
+    results += {
+        State.NOT_RUN: ["**Not run**"],
+        State.OUTDATED: ["**To be repeated**"],
+        State.INCOMPLETE: [f"**To be continued** up to {step.seeds_min:,}"],
+    }.get(state, [])
+    runs = [run for run in runs if step.seeds_min or run.commit == runs[-1].commit]
+    figures = [runs[-1].commit[:12], duration(sum(run.seconds for run in runs)), amount(runs)] if runs else [""] * 3
+    return [step.name, step.subject, *figures, ". ".join(results) or "Passed"]
 
 
-def step_rows(step, runs, state):
-    """Return a row for each commit on which the step has run, so that no figure mixes two commits."""
-    rows = []
-    for commit, group in itertools.groupby(runs, key=lambda run: run.commit):
-        group = list(group)
-        seconds = sum(run.seconds for run in group)
-        rows.append([step.name, step.subject, commit[:12], duration(seconds), amount(group), result(group)])
-    if state in (State.NOT_RUN, State.OUTDATED):
-        rows.append([step.name, step.subject, "", "", "", "**To be repeated**" if runs else "**Not run**"])
-    for row in rows[1:]:
-        row[1] = "Again"
-    return rows
+def numbered_failures(record):
+    failures = [(run, failure) for run in record.runs for failure in run.failures]
+    return [(number, run, failure) for number, (run, failure) in enumerate(failures, 1)]
 
 
 def table(record, steps, states):
     lines = ["| Step | Subject | Commit | Time | Amount | Result |", "| --- | --- | --- | ---: | --- | --- |"]
-    for step in steps:
-        lines += [f"| {' | '.join(row)} |" for row in step_rows(step, record.runs_of(step), states[step.name])]
-    return lines
+    return lines + [f"| {' | '.join(row(step, record, states[step.name]))} |" for step in steps]
 
 
 def verdict(record, states):
@@ -52,6 +50,7 @@ def verdict(record, states):
         (State.NOT_RUN, "have not run"),
         (State.FAILED, "have failed"),
         (State.OUTDATED, "must be repeated"),
+        (State.INCOMPLETE, "need more seeds"),
     ):
         if names := [name for name in states if states[name] == state]:
             problems.append(f"these steps {words}: {', '.join(names)}")
@@ -59,9 +58,7 @@ def verdict(record, states):
         return f"The commit is not qualified, because {', and '.join(problems)}.", False
     earlier = states.keys() - {run.step for run in record.runs if run.commit == record.commit}
     if earlier:
-        return (
-            f"The last run of every step has passed. Of the {len(states)} steps, {len(earlier)} ran only on earlier commits."
-        ), True
+        return f"All {len(states)} steps have passed, {len(earlier)} of them on an earlier commit.", True
     return "All steps have passed on this commit.", True
 
 
@@ -98,12 +95,12 @@ def excerpts(record):
 
 
 def page(record, steps, states):
-    """Return the report. `states` has the State of each step, by its name."""
+    """Return the report of all runs in `record`. `states` has the State of each step, by its name."""
     lines = [
         "# Qualification",
         "",
-        "Before a release, all test campaigns run one after another, and some are repeated after a fix. `./dev qualify` has written",
-        "this page from their results. [Making a release](releasing.md#qualification) describes the procedure.",
+        "Before a release, `./dev qualify` runs all test campaigns, and writes this page. It shows the latest state of each step.",
+        "[Making a release](releasing.md#qualification) describes the procedure, and the changes after which a step is repeated.",
         "The [excuses](excuses.md) are the cases that the checkers let pass.",
         "",
         f"* **Commit:** {record.commit[:12]}",
@@ -115,12 +112,12 @@ def page(record, steps, states):
         "",
         *table(record, steps, states),
     ]
-    if record.failures():
+    if numbered_failures(record):
         lines += ["", "## Failures"]
-    for run, failure in record.failures():
+    for number, run, failure in numbered_failures(record):
         lines += [
             "",
-            f"### Failure {failure.number}",
+            f"### Failure {number}",
             "",
             f"In the step {run.step}, on commit {run.commit[:12]}:",
             "",
