@@ -14,12 +14,15 @@ A plain write is a SET, a DEL, a flush, or either side of a RENAME. The rules (q
   7. Only a request that has asked all replicas deletes an expired causal value (expires_alone).
   8. A causal write that needs a majority first learns the clocks of one (trusts_clock).
   9. RENAME fails if its source has several values (rename_takes_newest).
+ 10. A transaction's copy skips the ranks below its own, if a second replica shows the same value. A replica
+     does not acknowledge a causal write that it no longer holds (late_write_counts).
 
 Three replicas have arbitrary clocks. Writes arrive in any order, repeatedly, and through anti-entropy.
 
 Checked: the replicas agree whatever the order was, so the merge is commutative, associative and idempotent. No
 value is lost or revived, by a second definition that uses only what each client has seen. A causal write with a
 majority outranks every plain write that a majority had before it began. RENAME drops no value.
+No copy that has two votes removes a causal write that two replicas acknowledge.
 
 Left out: the collection of tombstones, lost disks and hints (hint_model.py), the expiry of plain values
 (expiry_model.py), the locks of transactions (txn_model.py), and versions from before feature level 4.
@@ -136,11 +139,18 @@ class Run:
         self.writes: dict[int, Version] = {}
         self.contexts = [Context([], frozenset())]
         self.replaced: set[int] = set()  # The values that a causal write has seen.
+        self.acknowledged: dict[int, set[Replica]] = {}  # By the dot of a write.
+        self.skipped: list[tuple[Rank, Rank]] = []  # Of a value, and of its copy that had two votes.
         self.failure: Optional[str] = None
 
     def issue(self, replica: Replica, write: Version) -> None:
         self.writes[write.dot] = write
+        self.deliver(replica, write)
+
+    def deliver(self, replica: Replica, write: Version) -> None:
         replica.apply(write)
+        if write.dot in replica.held or "late_write_counts" in MUTANTS:
+            self.acknowledged.setdefault(write.dot, set()).add(replica)
 
     def next_rank(self, replica: Replica) -> Rank:
         replica.clock += 1
@@ -187,6 +197,10 @@ class Run:
         if not value.is_causal and self.random.random() < 0.5:  # A transaction writes at its horizon.
             rank = self.next_rank(replica)[:2] + (1,)
         self.issue(replica, value._replace(dot=dot, rank=rank, expiry=NEVER, names=frozenset([value.dot])))
+        voter = self.replicas[self.replicas.index(replica) - 1]
+        if not value.is_causal and voter.live(self.now) == live:
+            voter.apply(self.writes[dot])
+            self.skipped.append((value.rank, rank))
 
     def rename(self, replica: Replica) -> None:
         count = len(replica.live(self.now))
@@ -225,7 +239,12 @@ class Run:
         elif choice < 68:
             replica.pull(self.random.choice(self.replicas))
         elif self.writes:
-            replica.apply(self.random.choice(list(self.writes.values())))
+            self.deliver(replica, self.random.choice(list(self.writes.values())))
+
+    def has_skipped_acknowledged(self) -> bool:
+        lasting = [v for v in self.writes.values() if v.is_causal and v.value and v.expiry == NEVER]
+        kept = [v for v in lasting if len(self.acknowledged.get(v.dot, ())) >= 2 and v.value not in self.replaced]
+        return any(low < v.rank < high for v in kept for low, high in self.skipped)
 
     def bounds(self) -> tuple[set[Optional[int]], set[Optional[int]]]:
         """Return the values that must exist, and those that may. A copy is a plain write for what ranks below it."""
@@ -245,12 +264,14 @@ class Run:
     def check(self) -> Optional[str]:
         for replica in self.replicas:
             for write in self.random.sample(list(self.writes.values()), len(self.writes)):
-                replica.apply(write)
+                self.deliver(replica, write)
         shown = [{v.value for v in replica.live(self.now)} for replica in self.replicas]
         required, allowed = self.bounds()
         stored = [{v.dot for v in replica.held.values() if v.value or v.marked} for replica in self.replicas]
         if shown.count(shown[0]) < len(shown) or stored.count(stored[0]) < len(stored):
             return f"the replicas differ: {stored}"
+        if self.has_skipped_acknowledged():
+            return "a change of the TTL has removed an acknowledged causal write"
         if required - shown[0]:
             return f"lost {required - shown[0]}"
         return f"revived {shown[0] - allowed}" if shown[0] - allowed else self.failure
@@ -269,6 +290,7 @@ CAUGHT_BY = {
     "ended_copy_dropped": 298,
     "expires_alone": 3,
     "floor_not_inherited": 215,
+    "late_write_counts": 243,
     "mark_outlives_value": 18,
     "plain_spares_causal": 9,
     "rename_takes_newest": 10,

@@ -527,8 +527,10 @@ bool request_is_ordered(const struct request *request)
 {
     enum op_kind kind = request->op.kind;
 
-    return !request->op.one_round && (kind == OP_GET || kind == OP_CAUSAL_GET || kind == OP_SET ||
-                                      kind == OP_DEL || kind == OP_BULK_WRITE);
+    return !request->op.one_round &&
+           (kind == OP_GET || kind == OP_CAUSAL_GET || kind == OP_SET || kind == OP_DEL ||
+            kind == OP_BULK_WRITE ||
+            (request_is_causal(request) && !MUTANT(late_causal_write_counts)));
 }
 
 /* TTL updates and increments always query, because they are computed from the stored value. */

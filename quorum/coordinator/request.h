@@ -167,7 +167,7 @@ bool request_is_causal(const struct request *request);
  * acknowledged. It first asks a majority, whose responses advance this node's hybrid clock. */
 bool request_needs_clocks(const struct coordinator *coordinator, const struct request *request);
 /* Return true if the operation must be ordered with transactions: a linearizable read, SET, DEL,
- * flush or bulk write. */
+ * flush, bulk write or causal write. */
 bool request_is_ordered(const struct request *request);
 /* Return true for a write that skips the query phase. Unless that phase was an earlier step, the
  * write is not linearizable. */

@@ -250,6 +250,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_mark_outlives_value] = true,
     [MUTANT_expiry_removes_siblings] = true,
     [MUTANT_causal_write_trusts_clock] = true,
+    [MUTANT_late_causal_write_counts] = true,
     [MUTANT_floor_not_inherited] = true,
     [MUTANT_full_queue_takes_writes] = true,
     [MUTANT_tracking_stays_idle] = true,

@@ -18,6 +18,7 @@ import sys
 KILLED_BY = {
     "floor_not_inherited": "a_plain_write_removes_an_older_causal_value_that_it_has_not_seen",
     "causal_write_trusts_clock": "a_causal_write_outranks_an_acknowledged_plain_write",
+    "late_causal_write_counts": "a_causal_write_that_a_ttl_change_has_skipped_is_uncertain",
     "expiry_removes_siblings": "a_replica_that_missed_a_persist_keeps_the_value",
     "mark_outlives_value": "a_ttl_change_keeps_contexts_valid_at_quorum",
     "one_sibling_copied": "no_command_drops_a_sibling",
