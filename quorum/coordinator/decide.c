@@ -17,6 +17,7 @@
 #include "quorum/vnode/locks.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/membership/feature_level.h"
 
 enum { SIBLINGS_LOG_S = 60 };
 
@@ -221,6 +222,18 @@ static bool may_write_single_phase(struct coordinator *coordinator, struct reque
     return true;
 }
 
+/* Return true if a causal command may go on although the key shows `head`. RF.GET returns the head
+ * of a string, and its caller reads the pages, which a node of 2.3 would not do. A head cannot
+ * become a sibling, so a write must replace it. */
+static bool accepts_head(const struct coordinator *coordinator, const struct request *request,
+                         const struct version *head)
+{
+    return head->type == VALUE_PAGED_STRING &&
+           env_feature_level(coordinator->env) >= FEATURE_LEVEL_3_0 &&
+           (request->op.kind == OP_CAUSAL_GET ||
+            (request_is_causal(request) && causal_has_seen(&request->op, head)));
+}
+
 /* Fail an operation on strings if `object` shows a collection, and then return true. No write-back
  * is needed: a transaction has written the head, so W replicas hold it or its lock. */
 static bool refuse_collection(struct coordinator *coordinator, struct request *request,
@@ -231,7 +244,7 @@ static bool refuse_collection(struct coordinator *coordinator, struct request *r
             ? object_shown(object, request->wall_ms, &coordinator->env->step)
             : NULL;
 
-    if (winner == NULL || !version_is_head(winner)) {
+    if (winner == NULL || !version_is_head(winner) || accepts_head(coordinator, request, winner)) {
         return false;
     }
     request->outcome = OUTCOME_WRONG_TYPE;

@@ -504,8 +504,7 @@ static enum decision causal_decide_get(struct coordinator *coordinator, struct r
     return DECISION_READ;
 }
 
-/* Return true if the context of a causal write covers `version`. */
-static bool has_seen(const struct op *op, const struct version *version)
+bool causal_has_seen(const struct op *op, const struct version *version)
 {
     for (uint32_t i = 0; i < op->context_count; i++) {
         if (dot_equal(op->context[i].dot, version->dot)) {
@@ -537,7 +536,7 @@ bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
         if (version_deletes(version) || version->kind == VERSION_TTL_MARK) {
             continue;
         }
-        if (has_seen(&request->op, version)) {
+        if (causal_has_seen(&request->op, version)) {
             replaced++;
         } else {
             remaining++;
@@ -580,7 +579,7 @@ static struct new_version causal_build(struct coordinator *coordinator, struct r
     }
     for (uint32_t i = 0; i < local->versions_count; i++) {
         const struct version *version = &local->versions[i];
-        if (has_seen(op, version) && !version_is_gone(version, request->wall_ms)) {
+        if (causal_has_seen(op, version) && !version_is_gone(version, request->wall_ms)) {
             request->result.removed++;
             newest = MAX(newest, version->timestamp);
         }

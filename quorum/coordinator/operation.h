@@ -63,6 +63,8 @@ void put_report_previous(struct coordinator *coordinator, struct request *reques
 struct dot *put_replaced_dots(struct request *request, const struct query_result *found,
                               uint32_t *count);
 
+/* Return true if the context of a causal write covers `version`. */
+bool causal_has_seen(const struct op *op, const struct version *version);
 /* Return true if an RF.SET would leave more siblings, or more bytes, than a key may have. */
 bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
                                   const struct request *request, const struct object *local);

@@ -31,6 +31,7 @@
 #include "redis/command/admin/syntax.h"
 #include "redis/command/admin/users.h"
 #include "redis/command/blocked.h"
+#include "redis/command/causal_read.h"
 #include "redis/command/client_search.h"
 #include "redis/command/convergent.h"
 #include "redis/command/data/bulk_write.h"

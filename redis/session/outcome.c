@@ -147,8 +147,9 @@ static void reply_failure(struct reply *reply, const struct failure *failure)
         reply_disk_full(reply, failure);
     } else if (failure->outcome == OUTCOME_WRONG_TYPE && failure->op != NULL &&
                failure->op->type == VALUE_PAGED_STRING) {
-        reply_error(reply, "WRONGTYPE this string is stored as pages, which the causal commands "
-                           "cannot use; read it with GET, or delete it first");
+        reply_error(reply, "WRONGTYPE this string is stored as pages, and cannot become a "
+                           "sibling; replace it with a context from RF.GET, which reads up to "
+                           "8 MB, or use GET and DEL");
     } else if (failure->outcome == OUTCOME_BLOCKED && failure->blocked.size > 0) {
         reply_error_bytes(reply, failure->blocked);
     } else {

@@ -1,7 +1,6 @@
 #include "redis/command/data/causal.h"
 
 #include "quorum/record/rank.h"
-#include "redis/command/data/large_read.h"
 #include "redis/resp/causal_token.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -137,27 +136,16 @@ static void reply_read(struct call *call, struct reply *reply, const struct op_r
     }
 }
 
-static void on_rf_get(struct call *call, uint32_t part, const struct op_result *result)
+void causal_finish_read(struct call *call, const struct op_result *result)
 {
-    ASSERT(part == 0);
-    if (large_read_fetch_omitted(call, OP_CAUSAL_GET, result)) {
-        return;
-    }
     struct reply reply = call_reply(call);
+
     if (outcome_check(&reply, result, false)) {
         reply_read(call, &reply, result);
         call->clients->stats.hits += result->siblings_count > 0;
         call->clients->stats.misses += result->siblings_count == 0;
     }
     call_finish(call);
-}
-
-enum run run_rf_get(struct invocation *in)
-{
-    struct op op = large_read_operation(in, OP_CAUSAL_GET);
-
-    invocation_keep_args(in); /* The context token in the reply is bound to the key. */
-    return operation_run(in, &op, on_rf_get);
 }
 
 /* ---- RF.SET, RF.DEL ---- */

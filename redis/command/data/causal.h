@@ -7,8 +7,11 @@
 
 #include "redis/session/env.h"
 
-/* RF.GET key: reply with a context and the siblings that it covers, which are usually all. */
-enum run run_rf_get(struct invocation *in);
+struct op_result;
+
+/* Finish an RF.GET (redis/command/causal_read.h) with the error or the siblings of `result`. The
+ * call must have kept the key as its second argument. */
+void causal_finish_read(struct call *call, const struct op_result *result);
 /* RF.SET key value [CONTEXT token] [EX|PX|EXAT|PXAT time] [RETURNCONTEXT]: write a version that
  * replaces those in the context, and reply with OK or with the context of that version. An invalid
  * token or time, or a value over max-value-bytes, is an error. */

@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import random
 import re
 import subprocess
 
@@ -211,6 +212,45 @@ def the_expiry_of_a_sibling_in_the_target_is_no_write(source, target):
     check_refused(source, target[0].port, "has been written to")
 
 
+def a_large_causal_value_is_usable_after_every_copy(source, target):
+    """A copy of a single value is a plain write, which stores more than 4 MB as pages."""
+
+    def check_usable(what):
+        with target[0].connect(60) as client:
+            read = served(client, "RF.GET", "large")
+            check([sibling[1] for sibling in read[3]] == [value], f"the value after {what}")
+            check("stored as pages" in client.call("RF.SET", "large", "blind"), "a write that has not seen it")
+            for new in "one", "two":
+                served(client, "RF.SET", "large", new, "CONTEXT", read[1])
+            check_equal(read_siblings(target[0].port, 0, "large"), [(b"one", False), (b"two", False)], what)
+            served(client, "FLUSHALL")
+
+    value, path = random.randbytes(8 << 20), os.path.join(source.root, "large.rdb")
+    write(source[0], ("FLUSHALL",), ("RF.SET", "large", value))
+    write(target[0], ("FLUSHALL",))
+    with source[0].connect(60) as client:
+        write(target[0], ("RESTORE", "large", 0, served(client, "DUMP", "large")))
+    check_usable("RESTORE")
+    subprocess.run([source.binary, "export", "-p", str(source[0].port), path], check=True, capture_output=True)
+    for origin in path, f"redis://127.0.0.1:{source[0].port}":
+        run_import(target, origin)
+        check_usable(f"the import of {origin}")
+
+
+def a_context_covers_no_later_change_of_a_paged_string(source, _):
+    value = random.randbytes(20000)  # APPEND moves it to pages.
+    with source[0].connect(60) as one, source[1].connect(60) as two:
+        served(one, "APPEND", "edited", value)
+        context = served(two, "RF.GET", "edited")[1]
+        served(one, "APPEND", "edited", "x")
+        served(one, "RF.WITH", "R", "all", "STRLEN", "edited")  # A write checks only its coordinator's copy.
+        check("stored as pages" in one.call("RF.SET", "edited", "lost", "CONTEXT", context), "an outdated context")
+        read = served(two, "RF.GET", "edited")
+        check([sibling[1] for sibling in read[3]] == [value + b"x"], "the value")
+        served(two, "RF.DEL", "edited", "CONTEXT", read[1])
+        check_equal(served(one, "EXISTS", "edited"), 0, "the key is deleted")
+
+
 def redis_gets_the_newest_and_the_keys_are_named(source, _):
     directory = os.path.join(source.root, "redis")
     os.mkdir(directory)
@@ -250,6 +290,8 @@ def body():
                 a_batch_that_is_read_again_keeps_its_siblings,
                 the_expiry_of_a_sibling_in_the_target_is_no_write,
                 redis_gets_the_newest_and_the_keys_are_named,
+                a_large_causal_value_is_usable_after_every_copy,
+                a_context_covers_no_later_change_of_a_paged_string,
             ],
             source,
             target,
