@@ -274,6 +274,17 @@ static void uncount_in_partition(struct hints *hints, uint16_t index)
         env->now.ns + rounds * env->config->anti_entropy_interval_ms * NS_PER_MS;
 }
 
+/* Delete the record of the void hints once no hint is stored. Release 2.3 ignores it and numbers
+ * its hints from zero, so after a downgrade it would void new hints. */
+static void end_void_if_empty(struct hints *hints)
+{
+    if (hints->valid_from != 0 && hints->count == 0 && hints->env->serving) {
+        hints->valid_from = 0;
+        group_commit_put(hints->commit, QUORUM_FAMILY_META, BYTES_LITERAL(QUORUM_VOID_HINTS_RECORD),
+                         NULL);
+    }
+}
+
 void hint_drop(struct hints *hints, struct hint_place place, enum hint_end end)
 {
     struct env *env = hints->env;
@@ -304,6 +315,7 @@ void hint_drop(struct hints *hints, struct hint_place place, enum hint_end end)
     }
     hint_key(place.target, place.sequence, key);
     group_commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)}, NULL);
+    end_void_if_empty(hints);
 }
 
 bool hints_concern(const struct hints *hints, uint16_t partition)
@@ -335,6 +347,7 @@ void hints_on_data_loss(struct hints *hints, uint32_t epoch)
         be64_set(value, hints->valid_from);
         group_commit_set_meta(hints->commit, BYTES_LITERAL(QUORUM_VOID_HINTS_RECORD),
                               (struct bytes){value, sizeof(value)});
+        end_void_if_empty(hints);
     }
 }
 
@@ -381,6 +394,7 @@ void hints_drop_corrupt(struct hints *hints)
     }
     buf_release(corrupt);
     buf_init(corrupt, SIZE_MAX);
+    end_void_if_empty(hints);
 }
 
 int64_t hints_oldest_ms(const struct hints *hints)

@@ -9,6 +9,7 @@ from chaos.scripts import Script
 from chaos.support.checks import check, check_equal
 from chaos.support.waiting import POLL_MAX_S, wait_until
 from tests.upgrade.finalize import expect, wait_ready
+from tests.upgrade.held_state import PendingHints
 from tests.upgrade.programs import version_of
 from tests.upgrade.stored_data import call_all, figure
 
@@ -63,6 +64,27 @@ def change_bit(chaos, node, values):
     chaos.calm()
 
 
+def lose_disk(chaos, node):
+    with chaos.phase(f"{node.name} loses its disk", chaos.others(node.index)):
+        chaos.kill(node.index)
+        chaos.wipe(node.index)
+    chaos.calm()
+    wait_ready(chaos.cluster)
+
+
+def check_hints_after_going_back(chaos, holder, target, new, replace_program):
+    """`holder` has lost its disk under this build, which then voids the hints below some sequence. The older program numbers its
+    hints from zero again, and this build must still deliver those."""
+    pending = []
+
+    def leave_hints(index):
+        chaos.terminate(index)
+        pending.append(PendingHints("hinted", holder, holder))
+
+    replace_program(chaos, target.index, new, "upgraded again", leave_hints, lambda *_: None)
+    replace_program(chaos, holder.index, new, "upgraded with hints", chaos.kill, lambda *_: pending[0].verify())
+
+
 def go_back_during_cleanup(chaos, node, spare, old):
     """Kill `node` while it deletes the partitions that `spare` has taken, and let the older program finish that.
 
@@ -83,7 +105,7 @@ def go_back_during_cleanup(chaos, node, spare, old):
 
 def mixed_script(old, new, replace_program):
     def operate_both_versions(chaos):
-        """Use subcommands, settings, a hung disk, a new address, changed bits, joins and a leave in a mixed cluster."""
+        """Use subcommands, settings, a hung disk, a new address, changed bits, a lost disk, hints, joins and a leave in a mixed cluster."""
         older, newer, changing = (chaos.nodes[index] for index in chaos.pick(3))
 
         def restart(node, program, action):
@@ -106,6 +128,7 @@ def mixed_script(old, new, replace_program):
         restart(older, old, "restarted")
         call_all(changing, [("CONFIG", "SET", "slowlog-max-len", 200)])
         change_bit(chaos, newer, values.values())
+        lose_disk(chaos, newer)
 
         older_spare, newer_spare = chaos.nodes[3:]
         with chaos.phase(f"{older_spare.name} joins with {version_of(old)}", chaos.everyone):
@@ -116,7 +139,7 @@ def mixed_script(old, new, replace_program):
         with chaos.phase(f"{older.name} leaves", chaos.others(older.index)):
             chaos.leave(older.index)
         chaos.calm()
-        restart(changing, new, "upgraded again")
+        check_hints_after_going_back(chaos, newer, changing, new, replace_program)
         check(call_all(newer, [("MGET", *values)])[0] == list(values.values()), "the damaged values are intact")
         for name, value in SETTINGS.items():
             check_equal(call_all(changing, [("CONFIG", "GET", name)])[0][1].decode(), value, f"the setting {name}")
