@@ -181,6 +181,35 @@ class LargeValues(Bystander):
             self.expect(value[-30000:-29000], "GETRANGE", key, -30000, -29001)
 
 
+class FourMegabytes(Bystander):
+    """Reads and replaces a value of 4 MB, which is the largest without pages, or one that is a byte longer."""
+
+    paged_keys = ["huge"]
+    value = None
+
+    def step(self):
+        number, phase = divmod(self.steps, 10)  # Every tenth step has each request.
+        if phase == 0:
+            self.value = self.random.randbytes((4 << 20) + (number % 3 == 2))
+            self.expect("OK", "SET", "huge", self.value)
+        elif phase == 5:
+            self.expect(self.value, "GET", "huge")
+
+
+class LargeHash(Bystander):
+    """Adds fields to a hash of many pages, which from feature level 4 leaves patches."""
+
+    paged_keys = ["wide"]
+    size = 0
+
+    def step(self):
+        added = range(self.size, self.size + (1 if self.size else 3000))
+        self.expect(len(added), "HSET", "wide", *(text for number in added for text in (number, f"{number:40}")))
+        self.size = added.stop
+        for number in self.size - 1, self.random.randrange(self.size):
+            self.expect(b"%40d" % number, "HGET", "wide", number)
+
+
 class ConsumerGroup(Bystander):
     """Passes each entry of a stream to a blocked consumer at another node, which must get it exactly once."""
 

@@ -1,10 +1,11 @@
 """Upgrades a real release to this build, goes back, upgrades again and finalizes, for rolling.py.
 
-Besides the chaos workloads, the clients of bystanders.py run. There are two scripts:
+Besides the chaos workloads, the clients of bystanders.py run, and each restart meets the state of held_state.py. There are two scripts:
 
 * `release` kills half of the nodes instead of stopping them, and has the backup and the consumers of changes of chaos/copies.py.
   Those tools change their version together with the first node.
 * `defaults` follows the manual with the default options, and has enough data and latency for each way to write and to move a key.
+  The part `aged` runs it on a cluster that release 2.0 has founded.
 """
 
 import contextlib
@@ -14,6 +15,7 @@ import re
 import signal
 import time
 import typing
+from concurrent.futures import ThreadPoolExecutor
 
 from chaos.client import ERRORS, OK, UNCERTAIN
 from chaos.copies import CANARIES
@@ -23,8 +25,9 @@ from chaos.scripts import Script
 from chaos.support.checks import check, check_equal, count
 from chaos.support.processes import read_text
 from chaos.support.waiting import wait_until
-from tests.upgrade import bystanders
-from tests.upgrade.finalize import check_logs, check_refused, expect, wait_ready
+from tests.upgrade import bystanders, held_state
+from tests.upgrade.finalize import check_logs, check_refused, expect, start, wait_ready
+from tests.upgrade.held_state import Contexts, Expiries, PendingHints
 from tests.upgrade.stored_data import call_all, figure
 
 COUNTED = 9  # A database in which OBJECT FREQ counts each use.
@@ -34,6 +37,7 @@ SLOWDOWN = 8
 # These only say what is evicted, and how uses are counted.
 OPTIONS = {
     **bystanders.OPTIONS,
+    **held_state.OPTIONS,
     f"db.{COUNTED}.maxmemory-policy": "allkeys-lfu",
     "lfu-log-factor": 0,
     "lfu-decay-time": 0,
@@ -125,6 +129,8 @@ class Operator:
 
     def __init__(self, chaos, replace_program, outages, stops):
         self.chaos, self.replace_program, self.outages, self.stops = chaos, replace_program, outages, stops
+        self.contexts = [Contexts("first", chaos.cluster.members())]  # They are held until the upgrade is finalized.
+        self.expiries = []
         self.clients = bystanders.Bystanders(chaos.load, chaos.cluster.members())
 
     def admit(self, node, down_since_ns, is_crash=False):
@@ -134,30 +140,46 @@ class Operator:
         check_new_user(node, self.chaos.cluster.members(), f"user-{len(self.outages)}")
         self.clients.wait_steps(STEPS)
 
-    def restart(self, index, program, action, stop):
+    def restart(self, index, program, action, stop, holder=None):
+        """Return the hints for the node that are still pending at `holder`, if that is given."""
         chaos, node = self.chaos, self.chaos.nodes[index]
-        stopped_ns = None
+        name, others = f"restart-{len(self.outages)}", [chaos.nodes[other] for other in chaos.others(index)]
+        contexts = Contexts(name, [node, chaos.random.choice(others)])
+        stopped_ns = hints = None
 
         def take_down(_):
-            nonlocal stopped_ns
+            nonlocal stopped_ns, hints
             self.clients.disconnect(node)
             stopped_ns = time.monotonic_ns()
             stop(index)
             self.clients.wait_steps(STEPS)
+            self.expiries.append(Expiries(f"ttl-{name}", others))
+            if holder:
+                hints = PendingHints(f"hinted-{name}", holder, chaos.random.choice(others))
 
         def admit(*_):
             self.admit(node, stopped_ns, is_crash=stop != chaos.terminate)
 
         self.replace_program(chaos, index, program, action, take_down, admit)
+        contexts.use()
+        for expiries in self.expiries[-2:]:
+            expiries.verify(node)
         if index == 0 and chaos.copies:
             for tool in chaos.copies.tools():
                 chaos.kill_tool(tool, chaos.random.choice((signal.SIGTERM, signal.SIGKILL)))
             wait_until(lambda: not any(tool.is_killed for tool in chaos.copies.tools()), "the tools are restarted", 300)
             chaos.wait_increments(1)
+        return hints
 
     def roll(self, indexes, program, action):
+        """If the cluster has a fallback, the second node changes its program while it has hints for the first."""
+        holder = self.chaos.nodes[indexes[1]] if len(indexes) > 1 and self.chaos.count > 3 else None
+        hints = None
         for index, stop in zip(indexes, itertools.cycle(self.stops)):
-            self.restart(index, program, action, stop)
+            left = self.restart(index, program, action, stop, holder)
+            if hints:
+                hints.verify()
+            holder, hints = None, left
 
     def join(self, node, program):
         node.binary = program
@@ -173,8 +195,13 @@ class Operator:
         supported = figure(first, "feature_level_supported")
         with self.chaos.phase("the upgrade is finalized", self.chaos.everyone):
             check_equal(figure(first, "feature_level"), level, "the feature level before it is finalized")
+            self.contexts.append(Contexts("last", self.chaos.cluster.members()[-2:]))
             expect(program, first, ("finalize-upgrade",), 0, f"has feature level {supported}")
             self.clients.wait_steps(5 * STEPS)
+            for contexts in self.contexts:
+                contexts.use()
+            for expiries in self.expiries:
+                expiries.verify(first)
         return supported
 
 
@@ -236,13 +263,17 @@ def store_keys(node):
 
 def check_stored_keys(node):
     """Read from all replicas. None may need a repair, which would hide a key that a move has lost."""
-    repairs = figure(node, "read_repair_started")
-    with contextlib.closing(node.link(60)) as link:
-        link.call("SELECT", STORED)
-        check_equal(link.call("DBSIZE"), STORED_KEYS, "the number of stored keys")
-        for batch in stored_batches():
+
+    def find_changed(batch):
+        with contextlib.closing(node.link(60)) as link:
+            link.call("SELECT", STORED)
             values = link.pipeline([("RF.WITH", "R", 3, "GET", key) for key in batch])
-            check_equal([key for key, value in zip(batch, values) if value != batch[key]], [], "the changed keys")
+        return [key for key, value in zip(batch, values) if value != batch[key]]
+
+    repairs = figure(node, "read_repair_started")
+    check_equal(call_all(node, [("SELECT", STORED), ("DBSIZE",)])[1], STORED_KEYS, "the number of stored keys")
+    with ThreadPoolExecutor(15) as pool:  # A connection runs these reads one after another.
+        check_equal(sum(pool.map(find_changed, stored_batches()), []), [], "the changed keys")
     check_equal(figure(node, "read_repair_started"), repairs, "the read repairs")
 
 
@@ -263,11 +294,14 @@ def check_write_paths(node, older):
         wait_until(write, lambda: f"a SET through {node.name} sends {sorted(unseen)}", 120)
 
 
-def defaults_script(old, new, replace_program, outages):
+def defaults_script(name, old, new, replace_program, outages, earlier_contexts):
+    returning_count = 2 if name == "aged" else 4
+
     def follow_the_manual(chaos):
-        """Upgrade each node, with a join after the first. Downgrade each, upgrade each again, finalize, and add a fifth."""
+        """Upgrade each node, with a join after the first. Downgrade nodes, upgrade them again, finalize, and add a fifth."""
         chaos.calm("all nodes run the older program")
         operator = Operator(chaos, replace_program, outages, (chaos.terminate,))
+        operator.contexts += earlier_contexts
         founders, (fourth, fifth) = [chaos.nodes[index] for index in chaos.pick(3)], chaos.nodes[3:]
         level = figure(founders[0], "feature_level")
         operator.roll([founders[0].index], new, "upgraded")
@@ -276,20 +310,35 @@ def defaults_script(old, new, replace_program, outages):
             check(figure(node, "cleanup_keys_deleted") > 0, f"{node.name} has given up partitions")
         check_write_paths(fourth, founders[1:])
         operator.roll([node.index for node in founders[1:]], new, "upgraded")
-        operator.roll(chaos.pick(4), old, "downgraded")
-        operator.roll(chaos.pick(4), new, "upgraded again")
+        returning = chaos.pick(returning_count)
+        operator.roll(returning, old, "downgraded")
+        operator.roll(chaos.random.sample(returning, returning_count), new, "upgraded again")
         operator.finalize(new, level)
         operator.join(fifth, new)
         check(figure(fifth, "fills_completed") > 0, f"{fifth.name} has got partitions as sorted files")
 
-    return Script("defaults", follow_the_manual, 3, ("kill", "members", "proxy"), None, 2)
+    return Script(name, follow_the_manual, 3, ("kill", "members", "proxy"), None, 2)
 
 
-def test_defaults(old, new, checker, replace_program, run_under_load):
-    outages = []
-    script = defaults_script(old, new, replace_program, outages)
-    with own_cluster(old, 3, script.needs, OPTIONS, checker, script.spares) as cluster:
+def bring_up_to(cluster, program):
+    """Upgrade an idle cluster one node at a time, and finalize."""
+    for node in cluster.members():
+        node.terminate()
+        start(node, program)
+        cluster.wait_whole(60)
+        wait_ready(cluster)
+    expect(program, cluster.nodes[0], ("finalize-upgrade",), 0, "finalized")
+
+
+def test_defaults(old, new, checker, replace_program, run_under_load, founder=None):
+    """With the program `founder`, that creates the cluster, writes the stored keys and issues contexts."""
+    outages, contexts = [], []
+    script = defaults_script("aged" if founder else "defaults", old, new, replace_program, outages, contexts)
+    with own_cluster(founder or old, 3, script.needs, OPTIONS, checker, script.spares) as cluster:
         store_keys(cluster.nodes[0])
+        if founder:
+            contexts.append(Contexts("founder", cluster.members()))
+            bring_up_to(cluster, old)
         for link in cluster.proxy.links:
             cluster.proxy.set_usual(link, {"delay_ms": LINK_DELAY_MS})
         check_errors(run_under_load(script, cluster, new, pace_s=PACE_S), outages)

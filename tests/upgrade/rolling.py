@@ -1,7 +1,7 @@
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
-The parts `release` and `defaults` go from the older version to this build (from_release.py). `mixed` stays between the two during faults
-(mixed.py), and `crashes` goes back after power failures (tests/crash/going_back.py). The others go to this build with newer.patch. That adds
+The parts `release`, `defaults` and `aged` go from the older version to this build (from_release.py). `mixed` stays between the two during
+faults (mixed.py), and `crashes` goes back after power failures (tests/crash/going_back.py). The others go to this build with newer.patch. That adds
 fields to messages and records, for the part `extensions`, and a data type, whose feature level the part `finalize` adopts (finalize.py).
 """
 
@@ -24,7 +24,7 @@ from tests.upgrade import finalize, from_release, mixed
 from tests.upgrade.programs import built, earlier_releases, version_of
 
 NODES = 3
-PARTS = ("release", "defaults", "mixed", "crashes", "extensions", "finalize")
+PARTS = ("release", "defaults", "aged", "mixed", "crashes", "extensions", "finalize")
 QUICK_PACE_S = 0.1
 KEPT_KEYS = [f"kept-{number}" for number in range(10)]
 
@@ -149,6 +149,9 @@ def test_rolling(given, old, again):
         from_release.test_release(old, given.ringfort, given.checker, replace_program, run_under_load)
     if "defaults" in given.only and not given.quick:
         from_release.test_defaults(old, given.ringfort, given.checker, replace_program, run_under_load)
+    if "aged" in given.only and not given.quick:
+        founder = os.path.realpath(built(earlier_releases()[0])[1])
+        from_release.test_defaults(old, given.ringfort, given.checker, replace_program, run_under_load, founder)
     if "mixed" in given.only and not given.quick:
         mixed.test(old, given.ringfort, given.checker, replace_program, run_under_load)
     if "crashes" in given.only and not given.quick:
