@@ -21,8 +21,8 @@ from tests.support.cases import main
 HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = HERE / "releases"
 ADVICE = "see docs/internals/format-changes.md"
-# Fields that have kept their number and their meaning under another name.
-RECORDED_AS = {"field op 18 compares NUMBER bool": "field op 18 no_digest NUMBER bool"}
+# The earlier names of fields that have kept their number and their meaning.
+RENAMED = {"field op 18 no_digest NUMBER bool": "field op 18 compares NUMBER bool"}
 # A value for each kind of option that has no default, or whose values the reference does not list.
 EXAMPLES = {
     "text": "/etc/ringfort/file",
@@ -108,11 +108,10 @@ def verify():
         frozen(),
         f"the digests of the recordings, which must never change ({ADVICE})",
     )
-    current = {RECORDED_AS.get(line, line) for line in protocol_lines()}
+    current = set(protocol_lines())
     for name in (name for name in frozen() if not name.startswith("1.")):
-        lost = [
-            line for line in (HERE / "golden" / name / "protocol.txt").read_text().splitlines() if line not in current
-        ]
+        recorded = (HERE / "golden" / name / "protocol.txt").read_text().splitlines()
+        lost = [line for line in recorded if RENAMED.get(line, line) not in current]
         check(
             not lost,
             "\n".join([f"the peer protocol of {name} has these numbers, and this build does not; {ADVICE}", *lost]),

@@ -14,12 +14,15 @@
 #include "quorum/hints/hint_store.h"
 #include "quorum/record/attempt.h"
 #include "quorum/record/flush_record.h"
+#include "quorum/record/sibling.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/vnode.h"
 #include "redis/info/alerts.h"
+#include "redis/rdb/file.h"
 #include "redis/types/effects.h"
 #include "redis/types/key_uses.h"
 #include "redis/types/program.h"
+#include "redis/types/tree/patch.h"
 #include "ring/membership/configuration.h"
 #include "ring/membership/paxos.h"
 #include "ring/placement/place.h"
@@ -622,6 +625,86 @@ static void put_event_classes(struct buf *out)
     }
 }
 
+static void put_alert_kinds_3_0(struct buf *out)
+{
+    for (unsigned kind = ALERT_WRONG_SECRET + 1; kind <= ALERT_HINTS_FULL; kind++) {
+        buf_printf(out, "%s ", alerts_kind_name(kind));
+    }
+}
+
+/* A record with a floor, a floor of zero, a first rank and a mark, and the items that write the
+ * last two. */
+static void put_bases_and_marks(struct buf *out)
+{
+    const struct rank rank = {0x123456789000, DOTS[2], 7};
+    struct version versions[] = {
+        version_of(1, VERSION_VALUE, VERSION_CAUSAL | VERSION_HAS_BASE),
+        version_of(2, VERSION_VALUE, VERSION_CAUSAL | VERSION_HAS_BASE),
+        version_of(3, VERSION_VALUE, VERSION_HAS_ORIGIN | VERSION_TRANSACTIONAL | VERSION_HAS_BASE),
+        mark_make(rank, 300),
+    };
+
+    versions[0].base = versions[2].base = rank;
+    versions[3].dot = (struct dot){0x101, 4};
+    object_encode(&(struct object){.versions = versions, .versions_count = ARRAY_COUNT(versions)},
+                  user_key(), out);
+    for (size_t i = 2; i < ARRAY_COUNT(versions); i++) {
+        attempt_item_encode(&(struct attempt_item){.key = user_key(),
+                                                   .reads = true,
+                                                   .writes = true,
+                                                   .was_live = true,
+                                                   .version = versions[i]},
+                            out);
+    }
+}
+
+static struct bytes page_of(struct tree_node *node)
+{
+    tree_node_update(node);
+    return tree_node_encode(node, BYTES_LITERAL(""), &arena, &(struct buf){0});
+}
+
+static struct bytes patch_of(struct bytes page, struct tree_node *node)
+{
+    struct buf patch = {0};
+
+    tree_node_update(node);
+    ck_assert(tree_patch_make(page, node, 512, &arena, &patch));
+    return buf_bytes(&patch);
+}
+
+/* A leaf gains an element. This gives its parent's page with the patch, and the parent's patch. */
+static void put_patches(struct buf *out)
+{
+    struct tree_child child = {.page = 1, .version = 2};
+    const struct tree_entry entries[] = {
+        {.key = BYTES_LITERAL("a"), .value = BYTES_LITERAL("first")},
+        {.key = BYTES_LITERAL("b"), .value = BYTES_LITERAL("second")},
+        {.key = BYTES_LITERAL(""), .child = &child}};
+    struct tree_node *leaf = tree_node_new(&arena, 0), *parent = tree_node_new(&arena, 1);
+
+    tree_node_splice(leaf, &arena, 0, 0, &entries[0], 1);
+    tree_node_splice(parent, &arena, 0, 0, &entries[2], 1);
+    struct bytes leaf_page = page_of(leaf);
+    child.totals = leaf->totals;
+    struct bytes parent_page = page_of(parent);
+    tree_node_splice(leaf, &arena, 1, 0, &entries[1], 1);
+    child.patch = patch_of(leaf_page, leaf);
+    child.totals = leaf->totals;
+    buf_put_bytes(out, page_of(parent));
+    buf_put_bytes(out, patch_of(parent_page, parent));
+}
+
+/* The field of an exported file that has the older siblings of a key. */
+static void put_exported_siblings(struct buf *out)
+{
+    struct buf list = arena_buf(&arena, 256);
+
+    rdb_sibling_put(&list, (struct rdb_sibling){0, BYTES_LITERAL("oldest")});
+    rdb_sibling_put(&list, (struct rdb_sibling){7258118400000, BYTES_LITERAL("newer")});
+    rdb_file_put_siblings(out, buf_bytes(&list));
+}
+
 /* Nodes refuse each other, or their own data, if one of these options differs. */
 static void put_shared_defaults(struct buf *out)
 {
@@ -690,6 +773,10 @@ static const struct {
     {"alert-kinds-2.2", put_alert_kinds_2_2},
     {"later-effects", put_later_effects},
     {"event-classes", put_event_classes},
+    {"alert-kinds-3.0", put_alert_kinds_3_0},
+    {"bases-and-marks", put_bases_and_marks},
+    {"patches", put_patches},
+    {"exported-siblings", put_exported_siblings},
 };
 
 static struct bytes encoding(size_t index)
