@@ -40,10 +40,12 @@
     X(disk_space_not_rechecked, 17, "free disk space is checked again after the query phase")      \
     X(not_found_on_error, 1, "a disk read error is not treated as a missing key")                  \
     X(lost_load_waiter, 1, "every operation that waits for a disk read is resumed")                \
+    X(read_ahead_replaces_read, 0, "a transaction reads the keys that it has looked up together")  \
     X(hedge_unbounded, 1, "hedged requests are limited by a budget")                               \
     X(slow_replica_selected, 15, "replica selection avoids slow and unresponsive replicas")        \
     X(bulk_acks_outranked, 2, "a replica acknowledges a batch only if it outranks all versions")   \
     X(bulk_overwrites_live_write, 1, "a batch reads its keys again if one of them has changed")    \
+    X(backlog_answer_unsynced, 0, "a member answers a bulk load only after its sync")              \
     /* Regional quorums. */                                                                        \
     X(region_counts_any_replica, 2, "a regional quorum counts only the replicas of its region")    \
     X(region_of_coordinator, 2, "a forwarded request keeps the region of its client")              \
@@ -83,6 +85,7 @@
     X(changes_gap_ignored, 0, "a consumer whose writes are in no log gets the partition whole")    \
     X(changes_not_relayed, 0, "repeated reads succeed if only the consumer's node has a quorum")   \
     X(changes_flush_ignored, 0, "a flush in the log resets the database for a consumer")           \
+    X(sibling_expiry_unannounced, 0, "a sibling that takes over is reported despite a failure")    \
     X(changes_listed_anywhere, 0, "a cursor gives up the dots that the listing replica lacks")     \
     X(log_hold_ignored, 0, "a cursor keeps the entries that it lacks in the dot log")              \
     /* Incremental backups. */                                                                     \
@@ -95,6 +98,7 @@
     /* Forwarding. */                                                                              \
     X(copy_gets_new_rank, 18, "all copies of a forwarded write have one rank")                     \
     X(uncertain_set_is_repeated, 2, "a SET whose commit is uncertain makes no plain write")        \
+    X(set_commit_outlasts_timeouts, 18, "a SET that tries a commit ends within two timeouts")      \
     X(round_not_relayed, 18, "a replica reaches the others through the node that forwards")        \
     X(recovery_not_relayed, 18, "a voter without a quorum recovers through a third member")        \
     X(unreachable_voter_awaited, 18, "an attempt gives up a voter behind a cut link")              \
@@ -107,9 +111,13 @@
     X(hung_voter_awaited, 18, "an attempt with a spare voter does not wait for a hung one")        \
     X(minority_reason_reported, 18, "the refusal of a voter that is not needed is no error")       \
     X(hung_voter_always_asked, 18, "a voter that confirms no outcomes is no longer asked")         \
+    X(standby_counts_as_yes, 3, "a voter that a read has not asked counts in no quorum")           \
+    X(standby_never_asked, 18, "a read turns to the other voters if one of its quorum fails")      \
     X(window_ignored, 0, "a large frame waits for the window of its link")                         \
     X(transit_ignored, 0, "a request waits for as long as its message is in transit")              \
+    X(stalled_upload_awaited_again, 18, "a write waits only once for frozen replicas")             \
     X(commit_progress_not_reported, 18, "a request waits for a commit that makes progress")        \
+    X(read_value_enlarges_commit, 0, "a value that is only read does not split a commit")          \
     X(old_ack_counts, 7, "a replica that may be rebuilding loses its acknowledgement")             \
     X(full_queue_drops_responses, 18, "a response waits for room in a full peer queue")            \
     X(late_copy, 18, "a copy of a forwarded write is not issued below the horizon")                \
@@ -143,6 +151,7 @@
     X(page_mismatch_trusted, 0, "a page is validated before it is reported as corrupt")            \
     X(page_not_removed, 0, "a page that leaves its tree is deleted")                               \
     X(page_patch_keeps_removed, 0, "a leaf that has lost an element is written, and not patched")  \
+    X(page_patched_before_upgrade, 0, "no page gets a patch below feature level 4")                \
     X(page_descriptor_kept, 0, "RENAME rewrites the descriptor")                                   \
     X(page_copy_shared, 0, "COPY gives the new key its own pages")                                 \
     X(due_only_for_new_keys, 0, "every stored expiry time has an entry in the due index")          \
@@ -177,6 +186,7 @@
     X(context_unchecked, 4, "a context must have a valid MAC")                                     \
     X(no_context_replaces_all, 4, "RF.SET without a context replaces nothing")                     \
     X(context_ignored, 4, "RF.SET replaces the versions that its context names")                   \
+    X(context_omits_sibling, 4, "a context covers every sibling that RF.GET has returned")         \
     /* Counters. */                                                                                \
     X(counter_outlives_delete, 11, "a delete ends all older increments, seen or not")              \
     X(counter_new_timestamp, 11, "an increment keeps the timestamp of the counter")                \
@@ -387,6 +397,7 @@
     X(applied_version_explains, 6, "a write that a holder has applied explains no denial")         \
     X(outdated_holder_believed, 6, "a holder that has lost a later version refutes nothing")       \
     X(outdated_sender_believed, 6, "anti-entropy asks another replica about a doubtful key")       \
+    X(read_trusts_one_disk, 6, "each queried replica compares the record from its disk")           \
     X(silent_loss_not_repaired, 6, "a silent loss that a read detects starts a comparison")        \
     X(not_found_unconfirmed, 6, "with R = 1, a second replica confirms that a key is missing")     \
     X(unsynced_copy_read, 1, "only a committed version is read before its sync")                   \
@@ -405,6 +416,7 @@
     X(fill_skips_due_entries, 0, "a fill schedules the visits that its records need")              \
     X(fill_loses_due_entries, 0, "a visit waits for the end of the fill")                          \
     X(fill_ignores_locks, 1, "a join begins after the attempts that had votes during its fill")    \
+    X(fill_ignores_store_lag, 0, "a fill waits while its store is behind")                         \
     X(drop_forgets_undo, 0, "a kept flush gets its entries before its partition is dropped")       \
     X(drop_failure_ignored, 0, "a drop that has failed is repeated")                               \
     X(drop_keeps_cache, 0, "the cache forgets the records of a dropped partition")                 \

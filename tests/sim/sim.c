@@ -27,6 +27,7 @@
 #include "tests/sim/check/subscriptions.h"
 #include "tests/sim/check/totals.h"
 #include "tests/sim/check/undo.h"
+#include "tests/sim/check/users.h"
 #include "tests/sim/faults/net_partition.h"
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/world/state.h"
@@ -180,6 +181,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     subscriptions_begin(sim);
     evictions_begin(sim);
     backups_begin(sim);
+    users_begin(sim);
     faults_begin(sim);
     regions_begin(sim);
     replica_moves_begin(sim);
@@ -203,6 +205,7 @@ static void end(struct sim *sim)
     subscriptions_release(sim);
     evictions_release(sim);
     backups_release(sim);
+    users_release(sim);
     workload_release(sim);
     transactions_release(sim);
     collections_release(sim);

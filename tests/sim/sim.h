@@ -76,6 +76,8 @@ struct sim_event {
     X(BYSTANDER, "no errors when another node fails")                                              \
     X(EVICTION, "eviction takes only what its policy allows, and keeps the limits")                \
     X(MESSAGES, "messages arrive once and in order")                                               \
+    X(USERS, "nodes serve with current users")                                                     \
+    X(BACK_PRESSURE, "fills wait for their store")                                                 \
     X(FATAL, "unexpected fatal error")                                                             \
     X(BUSY_LOOP, "busy loop")                                                                      \
     X(HEDGES, "hedge budget")                                                                      \
@@ -131,6 +133,7 @@ struct sim {
     struct sim_undo *undo;                   /* Likewise. */
     struct sim_regions *regions;             /* Likewise. */
     struct sim_hot_keys *hot_keys;           /* Likewise. */
+    struct sim_users *users;                 /* Likewise. */
     struct sim_refusals *refusals;
     struct sim_excuses *excuses;
     struct sim_invariants invariants;

@@ -78,6 +78,20 @@ static void take_record(void *context, struct bytes key, struct bytes value)
     invariants_on_put(visit->sim, visit->node, &(struct effect_disk_put){STORAGE_DATA, key, value});
 }
 
+static void check_back_pressure(struct sim *sim, unsigned node, const struct fill_report *report)
+{
+    enum { IN_FLIGHT_MAX = 3 }; /* A fill has two pieces with the worker, and one on its way. */
+    unsigned *count = &sim->nodes[node].pieces_while_behind;
+
+    if (*count > 0 ? report->records_count > 0 : report->store_is_behind) {
+        ++*count;
+    }
+    if (*count > IN_FLIGHT_MAX * sim->swarm.partitions) {
+        sim_fail(sim, CHECK_BACK_PRESSURE, "n%u has loaded %u pieces into a store that is behind",
+                 node + 1, *count);
+    }
+}
+
 void fills_deliver(struct sim *sim, unsigned node, const struct fill_piece *piece,
                    const struct fill_report *report)
 {
@@ -85,6 +99,7 @@ void fills_deliver(struct sim *sim, unsigned node, const struct fill_piece *piec
     const struct quorum_stats before = keyspace->env.stats;
     struct visit visit = {.sim = sim, .node = node, .piece = piece};
 
+    check_back_pressure(sim, node, report);
     node_deliver(sim, node, &(struct event){.type = EVENT_DISK_LOAD, .disk_load = report});
     if (sim->nodes[node].core == NULL) {
         return;

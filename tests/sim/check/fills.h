@@ -2,6 +2,7 @@
  *
  * - Records are loaded only into a vnode that reads as empty, and whose store says so durably.
  * - A vnode that begins a fill has no record.
+ * - A store that is behind gets only the pieces that were already requested.
  * - When a fill succeeds, the vnode's checksum is that of the
  *   stored records. The other checkers then see those records as written. */
 #pragma once

@@ -100,6 +100,9 @@ static void walk(struct census *census, const struct collection_id *id,
         const struct stored *page = use_page(census, id, child->page);
         if (child->patch.size > 0) {
             sim_mark(census->sim, MARK_TREE_PATCHED);
+            if (census->sim->swarm.is_unfinalized) {
+                census->problem = "has a patch, which release 2.3 cannot read";
+            }
         }
         struct reader contents = reader_of(page != NULL ? page->value : (struct bytes){NULL, 0});
         if (reader_be64(&contents) == child->version) {

@@ -342,6 +342,9 @@ static void send_many(struct sim *sim, struct sim_client *client, bool write)
 static void send_lists(struct sim *sim, struct sim_client *client, unsigned key)
 {
     uint64_t what = prng_below(&sim->prng, 11);
+    if (sim->swarm.has_many_lone_commands && !prng_chance(&sim->prng, 4)) {
+        what = 0;
+    }
     if (what == 10) {
         send_repetition(sim, client);
     } else if (what < 4) {

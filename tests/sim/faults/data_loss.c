@@ -81,6 +81,10 @@ static const enum mark MARKS[DATA_LOSS_KINDS] = {
 
 void data_loss_inject(struct sim *sim)
 {
+    if (sim->swarm.wipes_last_node) {
+        data_loss_inject_at(sim, sim->swarm.shape.nodes - 1, DATA_LOSS_ALL);
+        return;
+    }
     unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
 
     data_loss_inject_at(sim, index, (enum data_loss)prng_below(&sim->prng, DATA_LOSS_KINDS));

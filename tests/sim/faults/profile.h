@@ -37,7 +37,7 @@ enum profile {
     PROFILE_CORRUPTION,      /* Corrupt replicas are rebuilt during handoffs and log truncation. */
     PROFILE_SILENT_LOSS,     /* A disk silently loses records. */
     PROFILE_CLONE,           /* A clone of a node runs beside the original. */
-    PROFILE_PIPELINE,        /* Clients pipeline many commands for one key. */
+    PROFILE_PIPELINE,        /* Clients pipeline many commands for a few keys. */
     PROFILE_SIBLINGS,        /* A key has more siblings than a context can name. */
     PROFILE_ACTOR_GC,        /* Power failures create unused actors, and actor GC runs early. */
     PROFILE_MSETS,           /* Multi-key commands run at both consistency levels under faults. */
@@ -78,6 +78,8 @@ enum profile {
     PROFILE_MIXED,           /* Causal and ordinary commands meet on the same keys. */
     PROFILE_RETRIES,         /* Backups and a consumer go on beside faults that last. */
     PROFILE_UPGRADE,         /* A rolling upgrade from 2.3 has not been finalized. */
+    PROFILE_USERS,           /* Users are created while nodes are cut off for long. */
+    PROFILE_FOUNDING,        /* A node that has joined loses its disk, and starts alone. */
     PROFILES_COUNT,
 };
 

@@ -14,6 +14,7 @@
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/subscriptions.h"
 #include "tests/sim/check/undo.h"
+#include "tests/sim/check/users.h"
 #include "tests/sim/sim.h"
 
 struct sim_client_events {
@@ -185,6 +186,10 @@ static void send_setup(struct sim *sim, struct sim_client *client)
 
 void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= USERS_FIRST_CLIENT) {
+        users_on_change(sim, index, true /* is_open */);
+        return;
+    }
     if (index >= HOT_KEYS_FIRST_CLIENT) {
         hot_keys_on_open(sim, index);
         return;
@@ -245,6 +250,10 @@ static void take_reply(struct sim *sim, struct sim_client *client, const struct 
 
 void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct bytes bytes)
 {
+    if (index >= USERS_FIRST_CLIENT) {
+        users_on_bytes(sim, index, bytes);
+        return;
+    }
     if (index >= HOT_KEYS_FIRST_CLIENT) {
         hot_keys_on_bytes(sim, index, bytes);
         return;
@@ -331,6 +340,10 @@ static void reset_client(struct sim *sim, struct sim_client *client, uint64_t le
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= USERS_FIRST_CLIENT) {
+        users_on_change(sim, index, false /* is_open */);
+        return;
+    }
     if (index >= HOT_KEYS_FIRST_CLIENT) {
         hot_keys_on_closed(sim, index);
         return;

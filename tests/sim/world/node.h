@@ -50,6 +50,8 @@ struct sim_node {
     /* The disk has `disk_free` bytes free until that time. */
     uint64_t disk_short_until_ns, disk_free;
     uint64_t read_error_until_ns, read_corrupt_until_ns;
+    /* The loaded pieces since the first that found the store behind. Statistics reset it. */
+    unsigned pieces_while_behind;
     bool reads_failed;  /* A disk read has failed or may have failed. */
     bool has_recovered; /* The running process has read its store. */
     bool damaged;       /* The disk lost synced data, and the rebuild has not finished. */
