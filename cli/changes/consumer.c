@@ -700,8 +700,8 @@ static bool take_value(struct consumer *consumer, const redisReply *reply, struc
     return true;
 }
 
-/* Complete a change with the reply of RF.GET, if that has several values. A collection, or a string
- * in pages, has none that RF.GET could return. */
+/* Complete a change with the reply of RF.GET, if that has several values. It refuses a collection,
+ * and a string in pages that is large or changing. Neither has siblings. */
 static void take_siblings(const redisReply *reply, struct arena *arena, struct change *change)
 {
     if (redis_reply_has_code(reply, "WRONGTYPE") && !change->has_siblings) {

@@ -12,13 +12,11 @@
 
 #include <string.h>
 
-#define ERROR_CHANGED "TRYAGAIN the string has changed while its pages were read"
-
 /* The arguments that the call keeps. The rank of the head is there because the transaction owns the
  * call's state. */
 enum { ARG_NAME, ARG_KEY, ARG_RANK, ARGS_COUNT };
 
-/* The state of the call during its second quorum read. */
+/* The state of the call during its second quorum read, if the transaction has found a string. */
 struct fetched {
     size_t size;
     uint8_t data[];
@@ -36,12 +34,10 @@ static bool has_pages(const struct op_result *result)
     return result->outcome == OUTCOME_DONE && result->type == VALUE_PAGED_STRING;
 }
 
-static void finish_with_error(struct call *call, struct bytes error)
+static void refuse_pages(struct call *call)
 {
-    struct reply reply = call_reply(call);
-
-    reply_error_bytes(&reply, error);
-    call_finish(call);
+    causal_finish_read(
+        call, &(struct op_result){.outcome = OUTCOME_WRONG_TYPE, .type = VALUE_PAGED_STRING});
 }
 
 /* ---- The second quorum read ---- */
@@ -53,11 +49,14 @@ static void on_second_read(struct call *call, uint32_t part, const struct op_res
     uint8_t rank[RANK_SIZE];
 
     ASSERT(part == 0);
+    if (!has_pages(result)) {
+        causal_finish_read(call, result);
+        return;
+    }
     rank_encode(result->floor, rank);
-    if (result->outcome == OUTCOME_DONE &&
-        !(has_pages(result) &&
-          bytes_equal(kept_args(call)[ARG_RANK], (struct bytes){rank, sizeof(rank)}))) {
-        finish_with_error(call, BYTES_LITERAL(ERROR_CHANGED));
+    if (fetched == NULL ||
+        !bytes_equal(kept_args(call)[ARG_RANK], (struct bytes){rank, sizeof(rank)})) {
+        refuse_pages(call);
         return;
     }
     struct version *siblings =
@@ -70,6 +69,17 @@ static void on_second_read(struct call *call, uint32_t part, const struct op_res
     }
     whole.siblings = siblings;
     causal_finish_read(call, &whole);
+}
+
+static void start_second_read(struct call *call, struct fetched *fetched)
+{
+    (void)call_set_state(call, fetched, NULL); /* This frees the transaction and its results. */
+    const struct op op = operation_for_key(
+        call, OP_CAUSAL_GET,
+        key_encode(&call->clients->arena, call->database, kept_args(call)[ARG_KEY]));
+
+    call->on_op = on_second_read;
+    operation_start(call, 0, &op);
 }
 
 /* ---- The transaction ---- */
@@ -97,7 +107,7 @@ static void on_transaction_end(struct call *call, const struct bytes *results)
         return;
     }
     if (!parse_bulk(result.reply, &value)) { /* The key is gone, or has another type. */
-        finish_with_error(call, BYTES_LITERAL(ERROR_CHANGED));
+        start_second_read(call, NULL);
         return;
     }
     if (!call_keep_bytes(call, value.size)) {
@@ -109,12 +119,7 @@ static void on_transaction_end(struct call *call, const struct bytes *results)
     struct fetched *fetched = mem_alloc(sizeof(*fetched) + value.size);
     fetched->size = value.size;
     memcpy(fetched->data, value.data, value.size);
-    (void)call_set_state(call, fetched, NULL); /* This frees the transaction and its results. */
-    const struct op op = operation_for_key(
-        call, OP_CAUSAL_GET,
-        key_encode(&call->clients->arena, call->database, kept_args(call)[ARG_KEY]));
-    call->on_op = on_second_read;
-    operation_start(call, 0, &op);
+    start_second_read(call, fetched);
 }
 
 /* A user who may run RF.GET may also run GET (redis/acl/selector.c). */
@@ -170,8 +175,7 @@ static void on_first_read(struct call *call, uint32_t part, const struct op_resu
         result->siblings_count > 0 ? string_value_peek_size(result->siblings->payload) : UINT64_MAX;
     if (size > VALUE_RECORD_MAX ||
         !options_has_transactions(call->clients->options, call->database)) {
-        causal_finish_read(
-            call, &(struct op_result){.outcome = OUTCOME_WRONG_TYPE, .type = VALUE_PAGED_STRING});
+        refuse_pages(call);
         return;
     }
     keep_rank(call, result->floor);

@@ -6,8 +6,10 @@
  *     quorum read -> a transaction runs GET -> quorum read
  *
  * Every change of the string writes a head of a higher rank. If both reads find the same rank, the
- * transaction has therefore read the value that the context covers. Otherwise the reply is
- * -TRYAGAIN. Like a causal value, such a string may have at most VALUE_RECORD_MAX bytes. Pure. */
+ * transaction has therefore read the value that the context covers. If the second read finds no
+ * pages, it is the reply by itself. A string that has changed and still has pages gets -WRONGTYPE,
+ * because a client would repeat -TRYAGAIN for as long as others edit it. So does a string of more
+ * than VALUE_RECORD_MAX bytes, which is the limit of a causal value. Pure. */
 #pragma once
 
 #include "redis/session/env.h"

@@ -148,8 +148,8 @@ static void reply_failure(struct reply *reply, const struct failure *failure)
     } else if (failure->outcome == OUTCOME_WRONG_TYPE && failure->op != NULL &&
                failure->op->type == VALUE_PAGED_STRING) {
         reply_error(reply, "WRONGTYPE this string is stored as pages, and cannot become a "
-                           "sibling; replace it with a context from RF.GET, which reads up to "
-                           "8 MB, or use GET and DEL");
+                           "sibling; RF.GET gives a context to replace it, unless it is changing "
+                           "or exceeds 8 MB; otherwise use GET and DEL");
     } else if (failure->outcome == OUTCOME_BLOCKED && failure->blocked.size > 0) {
         reply_error_bytes(reply, failure->blocked);
     } else {
