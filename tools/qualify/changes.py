@@ -7,8 +7,8 @@ import subprocess
 
 # What the project's own measurements write is no change: these files, and these blocks of any page.
 MEASURED_FILES = (
-    r"docs/internals/(qualification\.(md|json)|excuses\.md|bad-week-report\.md)|"
-    r"docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
+    r"docs/internals/(qualification\.(md|json)|excuses\.md|(bad-week|soak)-report\.md)|"
+    r"docs/benchmarks.json|docs/images/(bench-\w+\.svg|soak\.svg|.*\.png)"
 )
 MEASURED_BLOCK = r"(?s)<!-- bench:\w+ -->.*?<!-- /bench -->"
 MANUAL_FILES = r".*\.md|docs/.*|mkdocs\.yml"
