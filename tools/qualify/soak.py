@@ -54,7 +54,8 @@ def page_lines(record: Record, run: Run, results: dict[str, Any]) -> Iterator[st
     )
     disk = max(node.get("disk", 0) for sample in samples for node in sample["nodes"].values())
     yield "# Report of the soak test\n"
-    yield "This page is generated from a run of the [soak test](testing.md#the-soak-test), which has passed.\n"
+    yield "This page is generated from a run of the [soak test](testing.md#the-soak-test), which has passed."
+    yield "That test checks replies, data and resources. **It sets no limit on latency,** so read the tables below too.\n"
     yield f"* **Size:** {results['title']}"
     yield f"* **Command:** `{run.command}`"
     yield f"* **Commit:** {run.commit[:12]}"
@@ -66,7 +67,7 @@ def page_lines(record: Record, run: Run, results: dict[str, Any]) -> Iterator[st
     )
     yield (
         f"No node had more than {max(results['resident_peak'].values()) / MB:.0f} MB of resident memory or {disk / GB:.1f} GB on disk. "
-        f"Neither memory nor open files kept growing in the {figures['processes_checked_for_growth']} processes that ran for twenty minutes or more.\n"
+        f"The check for leaks covered {figures['processes_checked_for_growth']} processes.\n"
     )
     yield "## Restarts and moves\n"
     yield f"All nodes and clients share one disk and the machine's cores, of which the nodes alone used a median of {cores:.1f}."
@@ -89,7 +90,10 @@ def main() -> None:
     runs = [run for run in record.runs if run.step == "soak"]
     if not runs or runs[-1].failures:
         parser.error(f"the last soak test in {RECORD} must have passed")
-    results = json.loads((directory / "results.json").read_text())
+    try:
+        results = json.loads((directory / "results.json").read_text())
+    except (OSError, ValueError) as problem:
+        parser.error(f"{directory} must be the --out of a soak test: {problem}")
     if results["figures"].get("keys_checked") != runs[-1].counts["keys checked"]:
         parser.error(f"{directory} has the results of another run than the last one in {RECORD}")
     shutil.copy(directory / "soak.svg", PICTURE)
