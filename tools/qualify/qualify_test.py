@@ -54,7 +54,7 @@ if [ $1 = --seed ]; then
 fi
 test ! -f node/bug || printf 'SEED=%s nodes 3 FAILED lost: a key\\n  replay: sim --seed %s --aim hot --trace\\n' $4 $4
 echo '   10 s, 590 s left: 700 seeds, 0 failed, 30000 seeds per CPU hour'
-test ! -f build/signal || { kill -$(cat build/signal) $(cat build/pid); rm build/signal; exec sleep 600; }
+test ! -f build/signal || { n=$(cat build/signal); rm build/signal; kill -$n $(cat build/pid); exec sleep 600; }
 echo '20000 runs, 0 failed; 9 commands done'
 test ! -f node/bug
 """
