@@ -80,7 +80,7 @@ static void take_record(void *context, struct bytes key, struct bytes value)
 
 static void check_back_pressure(struct sim *sim, unsigned node, const struct fill_report *report)
 {
-    enum { IN_FLIGHT_MAX = 3 }; /* A fill has two pieces with the worker, and one on its way. */
+    enum { IN_FLIGHT_MAX = 3 }; /* A fill has two pieces with the worker, and one in flight. */
     unsigned *count = &sim->nodes[node].pieces_while_behind;
 
     if (*count > 0 ? report->records_count > 0 : report->store_is_behind) {
