@@ -217,6 +217,24 @@ static bool names_collection(const redisReply *reply)
     return is_named;
 }
 
+static void respond_too_large(struct exchange *exchange)
+{
+    respond_without_value(exchange, BYTES_LITERAL("TOOLARGE the value exceeds 1 MB"));
+}
+
+/* If STRLEN has failed, RF.GET reports the cause or is allowed by other permissions. */
+static void on_length(struct exchange *exchange, redisReply *const *replies)
+{
+    const struct inspection *inspection = exchange->state;
+
+    if (replies[0]->type == REDIS_REPLY_INTEGER && replies[0]->integer > READ_SIZE_MAX) {
+        respond_too_large(exchange);
+        return;
+    }
+    exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("RF.GET"), inspection->key});
+    exchange_await(exchange, on_values);
+}
+
 static void on_placement(struct exchange *exchange, redisReply *const *replies)
 {
     struct inspection *inspection = exchange->state;
@@ -234,11 +252,12 @@ static void on_placement(struct exchange *exchange, redisReply *const *replies)
         return;
     }
     if (size_max > READ_SIZE_MAX) {
-        respond_without_value(exchange, BYTES_LITERAL("TOOLARGE the value exceeds 1 MB"));
+        respond_too_large(exchange);
         return;
     }
-    exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("RF.GET"), inspection->key});
-    exchange_await(exchange, on_values);
+    /* For a string that is stored as pages, RF.EXPLAIN gives only the size of the head. */
+    exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("STRLEN"), inspection->key});
+    exchange_await(exchange, on_length);
 }
 
 /* The key is in hexadecimal, because a browser rewrites paths such as "..". */

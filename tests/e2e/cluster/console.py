@@ -108,6 +108,15 @@ def a_key_has_replicas_and_siblings(cluster):
     check("values" not in key and key["values_error"].startswith("NOPERM"), "the siblings without permission for GET")
 
 
+def a_paged_string_is_read_only_up_to_the_limit(cluster):
+    for size, expected in (2**20, "values"), (2**20 + 1, "values_error"):
+        check_equal(call(cluster[0], ("SETRANGE", "paged", size - 1, "x")), [size], "the string is stored as pages")
+        key = get(cluster[0], f"key?hex={b'paged'.hex()}")
+        check_equal(sorted(key), ["placement", expected], f"the response for {size} bytes")
+    check(key["values_error"].startswith("TOOLARGE"), "the reason")
+    call(cluster[0], ("DEL", "paged"))
+
+
 def siblings_are_counted_everywhere(cluster):
     """n3 coordinates the requests that it gets, because every node is a replica of every key."""
     node = cluster[2]
@@ -277,6 +286,7 @@ def body():
                 the_page_is_self_contained_and_has_a_policy,
                 data_needs_a_login_and_permission,
                 a_key_has_replicas_and_siblings,
+                a_paged_string_is_read_only_up_to_the_limit,
                 siblings_are_counted_everywhere,
                 browsing_only_reads_and_obeys_the_acl,
                 only_the_time_of_a_transaction_is_approximate,
