@@ -85,11 +85,14 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
         !admission_of_copy(coordinator, request, local)) {
         return;
     }
+    if (request->state == REQUEST_LOADING && query_meets_locks(coordinator, request)) {
+        return;
+    }
     if (request_is_single_phase(request)) {
         decide_single_phase(coordinator, request, local);
     } else if (request->state == REQUEST_DECIDING) {
         decide_request(coordinator, request, local);
-    } else if (!query_meets_locks(coordinator, request)) {
+    } else {
         query_start(coordinator, request, local);
     }
 }

@@ -128,13 +128,18 @@ void decide_single_phase(struct coordinator *coordinator, struct request *reques
                          const struct local_record *local)
 {
     struct query_result found = {.local = *local};
+    const struct object *known = local->object;
 
     ASSERT(request_is_single_phase(request));
     if (!may_write_single_phase(coordinator, request, local)) {
         return;
     }
+    if (request->state == REQUEST_DECIDING && !MUTANT(causal_write_checks_own_copy)) {
+        round_combine(&request->round, local->object, request->wall_ms, &found.merged);
+        known = &found.merged.object; /* A causal write has queried other replicas. */
+    }
     request_move(coordinator, request, REQUEST_DECIDING);
-    if (refuse_collection(coordinator, request, local->object, local->sequence)) {
+    if (refuse_collection(coordinator, request, known, local->sequence)) {
         return;
     }
     if (!request_is_causal(request)) { /* A causal write names the versions that it replaces. */
@@ -199,7 +204,7 @@ static void refuse_siblings(struct coordinator *coordinator, struct request *req
     request_finish(coordinator, request, OUTCOME_TOO_MANY_SIBLINGS);
 }
 
-/* Run before a single-phase write. Handles possibly lost siblings, the clock of a causal write, and
+/* Run before a single-phase write. Handles possibly lost siblings, the query of a causal write, and
  * the limit on siblings. */
 static bool may_write_single_phase(struct coordinator *coordinator, struct request *request,
                                    const struct local_record *local)
@@ -210,7 +215,7 @@ static bool may_write_single_phase(struct coordinator *coordinator, struct reque
         }
     } else {
         request->doubts_record = notfound_must_query(coordinator, request, local);
-        if (request->doubts_record || request_needs_clocks(coordinator, request)) {
+        if (request->doubts_record || request_asks_majority(request)) {
             query_start(coordinator, request, local);
             return false;
         }

@@ -136,11 +136,19 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
  *
  * A write would have to wait for its acknowledgements, which locks delay (rule 21 of
  * model/txn_model.py). It waits for this node's locks before it has a rank instead, because it can
- * then still move to another replica, or fail for certain (model/lock_wait_model.py). */
+ * then still move to another replica, or fail for certain (model/lock_wait_model.py).
+ *
+ * A causal write that needs the responses of a majority waits like a read, because a lock may be
+ * all that they have of an acknowledged collection. */
 
 static enum read_locks locks_of(const struct request *request)
 {
-    if (request_queries_all(request) || request_is_single_phase(request)) {
+    if (request_is_single_phase(request)) {
+        bool waits = request_asks_majority(request) && !request_is_sloppy(request) &&
+                     !MUTANT(causal_write_ignores_locks);
+        return waits ? READ_AWAITS_LOCKS : READ_IGNORES_LOCKS;
+    }
+    if (request_queries_all(request)) {
         return READ_IGNORES_LOCKS;
     }
     return request_reads_key(request) ? READ_AWAITS_LOCKS : READ_CHECKS_LOCKS;
@@ -237,7 +245,7 @@ void query_start(struct coordinator *coordinator, struct request *request,
     } else if (request_is_causal(request) || needs_confirmation(coordinator, request, object)) {
         query.preferred = tally_max(round->r, tally_of_count(round->r, 2));
     }
-    if (request_needs_clocks(coordinator, request)) {
+    if (request_asks_majority(request)) {
         query.preferred = tally_max(query.need, tally_of_majority(round->r));
         if (!request_is_sloppy(request)) { /* A sloppy write may do without a majority. */
             query.need = query.preferred;

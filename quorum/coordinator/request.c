@@ -509,18 +509,17 @@ bool request_is_causal(const struct request *request)
     return request->op.kind == OP_CAUSAL_SET || request->op.kind == OP_CAUSAL_DEL;
 }
 
-bool request_needs_clocks(const struct coordinator *coordinator, const struct request *request)
+bool request_asks_majority(const struct request *request)
 {
     const struct round *round = &request->round;
 
     if (!request_is_causal(request) || key_is_internal(request->op.key) ||
-        !env_uses_floors(coordinator->env, &(struct object){0}) ||
         MUTANT(causal_write_trusts_clock)) {
         return false;
     }
     struct tally majority = tally_of_majority(round->w);
-    return round->w.needed[0] >= majority.needed[0] && tally_is_met(majority, round_ready(round)) &&
-           !tally_is_met(majority, round_self_bit(round));
+    return round->w.needed[0] >= majority.needed[0] &&
+           (!request_is_sloppy(request) || tally_is_met(majority, round_ready(round)));
 }
 
 bool request_is_ordered(const struct request *request)

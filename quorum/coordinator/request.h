@@ -163,9 +163,10 @@ bool request_writes(const struct request *request);
 bool request_stores_value(const struct request *request);
 /* Return true for RF.SET and RF.DEL, which replace exactly the versions in their context. */
 bool request_is_causal(const struct request *request);
-/* Return true for a causal write that must outrank every plain write that a majority has
- * acknowledged. It first asks a majority, whose responses advance this node's hybrid clock. */
-bool request_needs_clocks(const struct coordinator *coordinator, const struct request *request);
+/* Return true for a causal write that must know of every write that a majority has acknowledged. It
+ * first asks a majority, whose responses advance this node's hybrid clock, and show a collection
+ * that this node lacks. */
+bool request_asks_majority(const struct request *request);
 /* Return true if the operation must be ordered with transactions: a linearizable read, SET, DEL,
  * flush, bulk write or causal write. */
 bool request_is_ordered(const struct request *request);

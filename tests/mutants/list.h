@@ -173,6 +173,8 @@
     X(floor_not_inherited, 5,                                                                      \
       "a causal write inherits the floors of the versions that it has seen")                       \
     X(causal_write_trusts_clock, 4, "a causal write learns the clocks of a majority first")        \
+    X(causal_write_checks_own_copy, 4, "a causal write looks for a collection on a majority")      \
+    X(causal_write_ignores_locks, 4, "the query of a causal write waits for locks")                \
     X(late_causal_write_counts, 4, "a causal write that a transaction has skipped is uncertain")   \
     X(ttl_update_copies_sibling, 4, "a TTL update of a causal value writes a mark")                \
     X(txn_ttl_rewrites_value, 4, "a transaction that changes only a TTL leaves contexts valid")    \

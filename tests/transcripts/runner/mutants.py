@@ -18,6 +18,8 @@ import sys
 KILLED_BY = {
     "floor_not_inherited": "a_plain_write_removes_an_older_causal_value_that_it_has_not_seen",
     "causal_write_trusts_clock": "a_causal_write_outranks_an_acknowledged_plain_write",
+    "causal_write_checks_own_copy": "a_causal_write_keeps_a_collection_that_its_coordinator_lacks",
+    "causal_write_ignores_locks": "a_causal_write_waits_for_the_locks_of_a_new_collection",
     "late_causal_write_counts": "a_causal_write_that_a_ttl_change_has_skipped_is_uncertain",
     "expiry_removes_siblings": "a_replica_that_missed_a_persist_keeps_the_value",
     "mark_outlives_value": "a_ttl_change_keeps_contexts_valid_at_quorum",
