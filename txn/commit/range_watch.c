@@ -192,6 +192,18 @@ static bool awaits_spare_grants(struct range_watch *watch)
     return env->now.ns < watch->late_ns;
 }
 
+/* Ask every live member for the lock, because any of them can become a replica during the flush. */
+static void ask_for_lock(struct range_watch *watch)
+{
+    const struct env *env = watch->protocol->env;
+
+    for (uint16_t member = 0; member < env->options.members_count; member++) {
+        if (member_is_live(env, member)) {
+            open_at(watch, member, IS_AWAITED);
+        }
+    }
+}
+
 static void on_wake(struct pending_request *pending)
 {
     struct range_watch *watch = pending->context;
@@ -201,6 +213,9 @@ static void on_wake(struct pending_request *pending)
     if (env->now.ns >= watch->renew_ns) {
         watch->renew_ns = env->now.ns + RANGE_RENEW_MS * NS_PER_MS;
         send_to_open(watch, RANGE_RENEW);
+    }
+    if (watch->phase == TAKING) {
+        ask_for_lock(watch);
     }
     bool succeeds = is_counting && suffices(watch, false /* is_hopeful */);
     if (succeeds && awaits_spare_grants(watch)) {
@@ -402,21 +417,12 @@ uint64_t range_lock_new(struct txn_protocol *protocol, const struct range_lock_q
 
 void range_lock_take(struct txn_protocol *protocol, uint64_t id)
 {
-    const struct env *env = protocol->env;
     struct range_watch *watch = find(protocol, id);
 
-    if (watch == NULL) {
-        return;
-    }
-    ASSERT(watch->phase == NEW);
-    begin_round(watch, TAKING, watch->timeout_ms);
-    for (uint32_t partition = 0; partition < env->options.partitions_count; partition++) {
-        const struct replica_list *list = &env->replicas[partition];
-        for (unsigned i = 0; watch->partitions[partition] && i < list->count; i++) {
-            if (member_is_live(env, list->members[i])) {
-                open_at(watch, list->members[i], IS_AWAITED);
-            }
-        }
+    if (watch != NULL) {
+        ASSERT(watch->phase == NEW);
+        begin_round(watch, TAKING, watch->timeout_ms);
+        ask_for_lock(watch);
     }
 }
 
