@@ -10,6 +10,7 @@ The configured consistency decides whether a stale read during the run is a viol
 """
 
 import collections
+import concurrent.futures
 import contextlib
 import functools
 import math
@@ -36,6 +37,7 @@ CONVERGE_S = 30
 # The page collector normally needs a few seconds. This allows for several failed attempts, but not for the scrub.
 COLLECT_S = 60
 BATCH = 200
+EXPLAINERS = 8  # Connections for RF.EXPLAIN. Those of one connection run one after another, each with a round trip.
 READER = 1000  # First client number used for the audit's own register reads.
 
 
@@ -62,30 +64,34 @@ def disagreement(replicas):
     return None
 
 
+def explain(node, keys: list) -> list:
+    with contextlib.closing(node.link(10)) as link:
+        return link.pipeline([("RF.EXPLAIN", key) for key in keys])
+
+
 def converge(node, keys, finding, seconds=CONVERGE_S):
-    """Poll until the replicas of all keys agree."""
-    begin = time.monotonic()
+    """Poll until the replicas of all keys agree. A key fails only in a poll that has begun after `seconds`."""
+    deadline = time.monotonic() + seconds
     left = sorted(keys)
     finding.looked += len(left)
-    link = node.link(10)
-    try:
+    with concurrent.futures.ThreadPoolExecutor(EXPLAINERS) as pool:
         while left:
+            is_last = time.monotonic() >= deadline
+            size = min(BATCH, len(left) // EXPLAINERS + 1)
+            parts = [left[i : i + size] for i in range(0, len(left), size)]
+            replies = [reply for part in pool.map(functools.partial(explain, node), parts) for reply in part]
             problems = {}
-            for i in range(0, len(left), BATCH):
-                part = left[i : i + BATCH]
-                for key, reply in zip(part, link.pipeline([("RF.EXPLAIN", key) for key in part])):
-                    problem = str(reply) if isinstance(reply, Error) else disagreement(versions_of(reply))
-                    if problem is not None:
-                        problems[key] = problem
+            for key, reply in zip(left, replies):
+                problem = str(reply) if isinstance(reply, Error) else disagreement(versions_of(reply))
+                if problem is not None:
+                    problems[key] = problem
             left = sorted(problems)
-            if left and time.monotonic() - begin > seconds:
+            if is_last:
                 for key in left:
                     finding.object(f"{key} did not converge within {seconds} s: {problems[key]}")
                 break
             if left:
                 time.sleep(0.1)
-    finally:
-        link.close()
 
 
 def check_hints(nodes, finding, seconds=CONVERGE_S):
