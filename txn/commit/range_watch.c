@@ -192,13 +192,24 @@ static bool awaits_spare_grants(struct range_watch *watch)
     return env->now.ns < watch->late_ns;
 }
 
-/* Ask every live member for the lock, because any of them can become a replica during the flush. */
+/* A member can become a replica during the flush, so all live members are asked for the lock. Only
+ * those that store nothing but other partitions are spared, because the lock stops all their
+ * transactions in these databases. */
 static void ask_for_lock(struct range_watch *watch)
 {
+    enum { STORES_COVERED = 1, STORES_OTHER = 2 };
     const struct env *env = watch->protocol->env;
+    uint8_t stores[CONFIGURATION_MEMBERS_MAX] = {0};
 
+    for (uint32_t partition = 0; partition < env->options.partitions_count; partition++) {
+        const struct replica_list *list = &env->replicas[partition];
+        for (unsigned i = 0; i < list->count; i++) {
+            stores[list->members[i]] |=
+                watch->partitions[partition] ? STORES_COVERED : STORES_OTHER;
+        }
+    }
     for (uint16_t member = 0; member < env->options.members_count; member++) {
-        if (member_is_live(env, member)) {
+        if (member_is_live(env, member) && stores[member] != STORES_OTHER) {
             open_at(watch, member, IS_AWAITED);
         }
     }
