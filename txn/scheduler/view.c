@@ -603,7 +603,9 @@ enum txn_get txn_view_lookup(struct txn_view *view, struct bytes key, struct txn
     struct txn_view_entry *entry = &view->entries[index];
 
     if (entry->written || (entry->requested && !entry->is_lookup)) {
-        *lookup = (struct txn_lookup){.certainty = TXN_CHANGING};
+        /* The key may have been requested only because an earlier attempt has waited for it. */
+        bool is_missing = !entry->written && outcome_lacks_responses(entry->failure);
+        *lookup = (struct txn_lookup){.certainty = is_missing ? TXN_UNCONFIRMED : TXN_CHANGING};
         return TXN_GET_ABSENT;
     }
     entry->is_lookup = true;
