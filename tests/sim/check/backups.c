@@ -95,6 +95,23 @@ static void add_record(void *context, struct bytes key, struct bytes value)
     buf_release(&record);
 }
 
+/* Return the index of the first record whose key is not below `key`. */
+static size_t seek(const struct source *source, struct bytes key)
+{
+    const struct quorum_scanned *records = (const void *)source->records.data;
+    size_t low = 0, high = source->records.size / sizeof(*records);
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (bytes_compare(records[middle].key, key) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
 static void put_batch(const struct sim_backups *backups, const struct source *source,
                       const struct snapshot_request *request, struct buf *out)
 {
@@ -107,10 +124,9 @@ static void put_batch(const struct sim_backups *backups, const struct source *so
     selection.entries_max = MIN(selection.entries_max, backups->batch_entries);
     struct prefix_filter filter = prefix_filter_of(selection.prefixes);
     snapshot_batch_init(&batch, &selection, request->key);
-    for (size_t i = 0; i < source->records.size / sizeof(*records) && !is_complete; i++) {
-        if (bytes_compare(records[i].key, request->key) >= 0 &&
-            bytes_compare(records[i].key, request->end) < 0 &&
-            prefix_filter_test(&filter, records[i].key) == PREFIX_MATCHES) {
+    size_t end = seek(source, request->end);
+    for (size_t i = seek(source, request->key); i < end && !is_complete; i++) {
+        if (prefix_filter_test(&filter, records[i].key) == PREFIX_MATCHES) {
             is_complete = snapshot_batch_add(&batch, &records[i], 1, true /* more */);
         }
     }
