@@ -85,7 +85,7 @@ struct scan_part {
     uint64_t sent_ns;
     uint64_t late_ns;     /* An outstanding target counts as slow from then on. */
     bool awaits_retry;    /* The part restarts its page when it wakes. */
-    uint16_t slow_member; /* The one member that is skipped as slow, or QUORUM_MEMBER_NONE. */
+    uint16_t slow_member; /* The one member that is skipped as late, or QUORUM_MEMBER_NONE. */
     uint32_t refused;     /* The partition that was refused last. It gets a page of its own. */
     uint16_t refusers[QUORUM_REPLICAS_MAX]; /* The members that refused it. */
     unsigned refusers_count;
@@ -168,25 +168,25 @@ static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16
 }
 
 /* Choose up to `wanted` of the replicas in the mask `able`, and return their number. As with
- * snitch_choose, this node comes first and slow ones last, but those that have withdrawn come after
- * all. The order of the others is the same for all partitions, so that a scan stays with the
- * replicas that have read ahead for it. */
+ * snitch_choose, this node comes first and slow ones last. After them come those with slow probes,
+ * and then those that have withdrawn. The order of the others is the same for all partitions, so
+ * that a scan stays with the replicas that have read ahead for it. */
 static unsigned choose_members(struct env *env, uint16_t partition, uint32_t able, unsigned wanted,
                                uint16_t *members)
 {
     const struct replica_list *replicas = &env->replicas[partition];
-    uint32_t slow =
-        snitch_slow_replicas(env, partition, able) | snitch_avoided_replicas(env, partition, able);
+    uint32_t slow = snitch_slow_replicas(env, partition, able);
+    uint32_t avoided = snitch_avoided_replicas(env, partition, able);
     unsigned count = 0;
 
     for (; count < wanted && able != 0; count++) {
         uint32_t best = UINT32_MAX, chosen = 0;
         for (unsigned i = 0; i < replicas->count; i++) {
             uint32_t rank = (uint16_t)(env->options.self - replicas->members[i]);
-            if (rank != 0 && mask_has(slow, i)) {
-                rank |= 1U << 16;
+            if (rank != 0) {
+                rank |= (uint32_t)mask_has(slow, i) << 16 | (uint32_t)mask_has(avoided, i) << 17;
             }
-            rank |= (uint32_t)env->members[replicas->members[i]].is_withdrawn << 17;
+            rank |= (uint32_t)env->members[replicas->members[i]].is_withdrawn << 18;
             if (mask_has(able, i) && rank < best) {
                 best = rank;
                 chosen = i;
@@ -975,22 +975,24 @@ static uint16_t pending_target(const struct key_scans *scans, const struct scan_
     return QUORUM_MEMBER_NONE;
 }
 
-/* Exclude a slow target, which may have failed without being detected yet. Return false if no other
- * replica can take its place. */
-static bool skip_slow_target(struct key_scans *scans, struct scan_part *part)
+/* Return true if another replica can take the place of a slow target, which may have failed without
+ * being detected yet. One that is late stays excluded. One with slow probes is avoided only until
+ * they recover, because its substitute may turn out to be the failed one. */
+static bool replace_target(struct key_scans *scans, struct scan_part *part, uint16_t partition,
+                           bool is_late)
 {
-    uint32_t partitions = scans->env->options.partitions_count;
-    struct scan_part before = *part;
+    uint16_t target = pending_target(scans, part);
+    struct scan_part trial = *part;
 
-    part->slow_member = pending_target(scans, part);
-    if (part->slow_member != QUORUM_MEMBER_NONE &&
-        choose_targets(scans, part, slot_partition((uint16_t)(part->position >> 32), partitions)) ==
-            0) {
-        part->request->slow_member = part->slow_member;
-        return true;
+    trial.slow_member = is_late ? target : QUORUM_MEMBER_NONE;
+    bool is_replaced = choose_targets(scans, &trial, partition) == 0;
+    for (unsigned i = 0; i < trial.targets_count; i++) {
+        is_replaced &= trial.targets[i] != target;
     }
-    *part = before;
-    return false;
+    if (is_replaced && is_late) {
+        part->request->slow_member = part->slow_member = target;
+    }
+    return is_replaced;
 }
 
 /* A target is slow if its probes say so, or if it takes much longer for its page than another. */
@@ -1012,7 +1014,8 @@ static void on_wake(struct pending_request *pending)
     }
     snitch_probe(env, target, partition);
     bool is_late = env->now.ns >= part->late_ns;
-    if ((is_late || snitch_avoids(env, target, partition)) && skip_slow_target(scans, part)) {
+    if ((is_late || snitch_avoids(env, target, partition)) &&
+        replace_target(scans, part, partition, is_late)) {
         page_restart(scans, part);
         return;
     }
