@@ -52,15 +52,10 @@ struct sim_ranges {
 
 static const char FLUSH[] = "FLUSHDB";
 
-/* The database holds no other keys. */
+/* The database holds no other keys. Those of caches.c are in 9 if the main database is 8. */
 static unsigned database_of(const struct sim *sim)
 {
-    unsigned database = 9;
-
-    while (database == sim->swarm.database || database == sim->swarm.quorum_database) {
-        database++;
-    }
-    return database;
+    return sim->swarm.database == 10 ? 9 : 10;
 }
 
 static void send_line(struct sim *sim, struct range_client *client, const char *line)
@@ -179,8 +174,8 @@ void ranges_begin(struct sim *sim)
     struct prng prng;
 
     prng_init(&prng, sim->swarm.seed ^ 0x52414e4745ULL);
-    if (!sim->swarm.has_scans || sim->swarm.has_consumer || !prng_chance(&prng, 2) ||
-        swarm_feature_level(&sim->swarm) < FEATURE_LEVEL_3_0) {
+    if (!sim->swarm.has_scans || sim->swarm.has_consumer || sim->swarm.has_undo ||
+        !prng_chance(&prng, 2) || swarm_feature_level(&sim->swarm) < FEATURE_LEVEL_3_0) {
         return;
     }
     struct sim_ranges *ranges = sim->ranges = mem_alloc_zero(1, sizeof(*ranges));
