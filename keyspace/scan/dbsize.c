@@ -24,8 +24,11 @@ struct count_request {
     struct pending_request pending; /* Each attempt has its own id. */
     struct callback waiter;
     struct count_query query;
-    uint64_t lock_serial;      /* The newest local lock when the request arrived. */
-    uint64_t lock_deadline_ns; /* The count does not wait for locks beyond this time. */
+    uint64_t lock_serial; /* The newest local lock when the request arrived. */
+    uint64_t half_ns;     /* Half of its time has passed. It then waits for no lock. */
+    /* A member has refused it since then. Replicas that have all just begun to catch up do so until
+     * their next reports, because each takes the others for current. */
+    bool accepts_behind;
     uint64_t sent_ns;
     /* A member whose disk hangs still answers probes. Those that are awaited at this time count as
      * having refused, which happens only once. */
@@ -106,7 +109,8 @@ static uint32_t prefer(uint32_t among, uint32_t better)
 
 /* Return the mask of the replicas that may count a partition. A count uses one replica, so those
  * that are catching up after log truncation qualify only if no other in its scope does. */
-static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partition, bool is_regional)
+static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partition, bool is_regional,
+                                  bool accepts_behind)
 {
     const struct replica_list *replicas = &dbsize->env->replicas[partition];
     uint32_t ready = 0, current = 0;
@@ -116,7 +120,7 @@ static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partitio
             if (replica_is_ready(dbsize->vnodes, partition, i)) {
                 mask_add(&ready, i);
             }
-            if (replica_is_current(dbsize->vnodes, partition, i)) {
+            if (accepts_behind || replica_is_current(dbsize->vnodes, partition, i)) {
                 mask_add(&current, i);
             }
         }
@@ -151,7 +155,8 @@ static uint32_t candidates_of(const struct dbsize *dbsize, const struct count_re
                               uint16_t partition)
 {
     const struct replica_list *replicas = &dbsize->env->replicas[partition];
-    uint32_t able = counting_replicas(dbsize, partition, request->query.regional);
+    uint32_t able =
+        counting_replicas(dbsize, partition, request->query.regional, request->accepts_behind);
 
     able = least_refusing(request, replicas, able);
     return request->query.watch != 0 ? able : prefer(able, replicas->local);
@@ -234,8 +239,8 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     bool is_reachable = assign(dbsize, request, assigned);
     /* A transaction that has already replied may not have been applied here yet. */
     const struct lock_holder *oldest = locks_oldest(dbsize->locks);
-    bool waits = !request->query.regional && env->now.ns < request->lock_deadline_ns &&
-                 oldest != NULL && oldest->serial <= request->lock_serial;
+    bool waits = !request->query.regional && env->now.ns < request->half_ns && oldest != NULL &&
+                 oldest->serial <= request->lock_serial;
 
     pending_renumber(env, &request->pending);
     request->awaited_count = 0;
@@ -273,8 +278,9 @@ static bool can_count(const struct dbsize *dbsize, uint16_t partition)
 {
     int self = dbsize->env->replicas[partition].self;
 
-    return self >= 0 &&
-           mask_has(counting_replicas(dbsize, partition, true /* is_regional */), (unsigned)self);
+    return self >= 0 && mask_has(counting_replicas(dbsize, partition, true /* is_regional */,
+                                                   false /* accepts_behind */),
+                                 (unsigned)self);
 }
 
 /* The counts are not exact until the flushed keys have been swept, so the digest is then unknown.
@@ -401,6 +407,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
         if (!MUTANT(dbsize_ignores_refusal)) {
             request->refusals[from]++;
         }
+        request->accepts_behind = dbsize->env->now.ns >= request->half_ns;
         request->awaits_retry = true;
         pending_wake_at(dbsize->env, pending, dbsize->env->now.ns + RETRY_DELAY_NS);
         return;
@@ -488,7 +495,7 @@ void dbsize_start(struct dbsize *dbsize, struct count_query query, struct callba
     request->query = query;
     request->late_ns = query.is_durable ? 0 : UINT64_MAX;
     request->lock_serial = dbsize->locks->serial;
-    request->lock_deadline_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * NS_PER_MS;
+    request->half_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * NS_PER_MS;
     pending_add(env, &request->pending, &COUNT, dbsize, env->now.ns + query.timeout_ms * NS_PER_MS);
     start_attempt(dbsize, request);
 }

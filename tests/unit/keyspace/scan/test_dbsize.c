@@ -130,6 +130,24 @@ TEST(a_refused_count_is_retried_and_ignores_responses_to_the_first_attempt)
     fixture_release(&f);
 }
 
+TEST(a_replica_that_is_behind_counts_once_the_other_has_refused_for_half_of_the_time)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    uint64_t half_ns = f.env.now.ns + TIMEOUT_MS * 1000000ULL / 2;
+    while (f.env.now.ns < half_ns) {
+        respond(&f, f.request, REFUSE_NOT_REPLICA, 0);
+        run_next_timer(&f);
+        ck_assert_uint_eq(f.results_count, 0);
+    }
+    respond(&f, f.request, REFUSE_NOT_REPLICA, 0);
+    run_next_timer(&f);
+    ck_assert_uint_eq(f.results_count, 1);
+    ck_assert_int_eq(f.result.outcome, OUTCOME_DONE);
+    fixture_release(&f);
+}
+
 TEST(a_count_without_a_response_fails_at_its_deadline)
 {
     struct fixture f;
@@ -174,4 +192,5 @@ TEST(a_count_waits_for_an_earlier_lock_but_not_for_a_later_one)
 
 UNIT_MAIN(a_count_waits_for_an_earlier_lock_but_not_for_a_later_one,
           a_refused_count_is_retried_and_ignores_responses_to_the_first_attempt,
+          a_replica_that_is_behind_counts_once_the_other_has_refused_for_half_of_the_time,
           a_count_without_a_response_fails_at_its_deadline)
