@@ -156,10 +156,8 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
     request->partition = partition_of_key(env, op->key);
     request->origin.member = QUORUM_MEMBER_NONE;
     request->start_by_ns = UINT64_MAX;
-    /* A sloppy write has hints for the replicas that it does not reach, and RF.EXPLAIN shows them.
-     */
-    bool may_relay =
-        op->relay_reaches != 0 && !request_is_sloppy(request) && !request_queries_all(request);
+    /* RF.EXPLAIN shows the replicas that its coordinator does not reach. */
+    bool may_relay = op->relay_reaches != 0 && !request_queries_all(request);
     const struct round_options options = {
         .owner = coordinator->owner,
         .context = coordinator,
