@@ -240,7 +240,7 @@ uint64_t sim_awake_ns(const struct sim *sim)
 static void drain(struct sim *sim)
 {
     uint64_t awake_ns = sim_awake_ns(sim);
-    uint64_t until_ns = awake_ns + (uint64_t)(IDLE_MAX_MS + CLIENT_WAIT_MAX_MS) * NS_PER_MS;
+    uint64_t until_ns = awake_ns + (IDLE_MAX_MS + clients_wait_max_ms(sim)) * NS_PER_MS;
     sim_until(sim, awake_ns);
     while (sim->failed == CHECK_NONE &&
            (clients_busy(sim) || !net_clients_quiet(sim) || state_has_long_requests(sim))) {

@@ -6,7 +6,6 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "tests/sim/sim.h"
-#include "tests/sim/world/client.h"
 
 enum {
     KEYS_COUNT = 2,
@@ -337,39 +336,6 @@ void messages_begin(struct sim *sim)
     sim_after(sim, &messages->step, CONNECT_MS * NS_PER_MS);
 }
 
-static bool has_any_in_flight(const struct sim *sim)
-{
-    const struct sim_messages *messages = sim->messages;
-
-    for (unsigned i = 0; i < ARRAY_COUNT(messages->connections); i++) {
-        const struct message_client *connection = &messages->connections[i];
-        if (connection->id == 0 || is_at_victim(sim, i)) {
-            continue;
-        }
-        if (connection->awaited > 0) {
-            return true;
-        }
-        for (unsigned series = 0; is_subscriber(sim, i) && series < SERIES_COUNT; series++) {
-            if (connection->counts[series] < messages->acknowledged[series]) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* Excuse: On links below 10 Mbit/s, the last messages and the replies of their publishers may take
- * as long as any other request. They must still arrive exactly once. */
-static void await_slow_links(struct sim *sim)
-{
-    uint64_t until_ns = sim->now_ns + (uint64_t)CLIENT_WAIT_MAX_MS * NS_PER_MS;
-
-    while (sim->swarm.has_unsupported_links && sim->failed == CHECK_NONE &&
-           sim->now_ns < until_ns && has_any_in_flight(sim)) {
-        sim_until(sim, sim->now_ns + 10 * NS_PER_MS);
-    }
-}
-
 void messages_check(struct sim *sim)
 {
     struct sim_messages *messages = sim->messages;
@@ -378,7 +344,6 @@ void messages_check(struct sim *sim)
         return;
     }
     sim_until(sim, sim->now_ns + PUBLICATION_RECENT_MS * NS_PER_MS);
-    await_slow_links(sim);
     for (unsigned i = 0; i < ARRAY_COUNT(messages->connections) && sim->failed == CHECK_NONE; i++) {
         const struct message_client *connection = &messages->connections[i];
         if (connection->id == 0) {

@@ -94,6 +94,13 @@ static void wake_run(struct sim *sim, struct sim_event *event)
     }
 }
 
+uint64_t clients_wait_max_ms(const struct sim *sim)
+{
+    /* Excuse: After links below 10 Mbit/s, a reply may take three times as long as otherwise,
+     * because it can wait for all large values that the nodes have queued meanwhile. */
+    return (uint64_t)CLIENT_WAIT_MAX_MS * (sim->swarm.has_unsupported_links ? 3 : 1);
+}
+
 /* Restart the timeout of the oldest command in flight. */
 static void watch(struct sim *sim, struct sim_client *client)
 {
@@ -124,8 +131,8 @@ static void give_up_run(struct sim *sim, struct sim_event *event)
     uint64_t from_ns = MAX(client->commands[client->first].sent_ns,
                            MIN(sim->nodes[client->node].paused_until_ns, sim->now_ns));
     uint64_t waited_ms = (sim->now_ns - from_ns) / NS_PER_MS;
-    if (waited_ms < CLIENT_WAIT_MAX_MS) { /* The timeout was set during the fault phase. */
-        sim_after(sim, event, (CLIENT_WAIT_MAX_MS - waited_ms) * NS_PER_MS);
+    if (waited_ms < clients_wait_max_ms(sim)) {
+        sim_after(sim, event, (clients_wait_max_ms(sim) - waited_ms) * NS_PER_MS);
         return;
     }
     sim_fail(sim, CHECK_LIVENESS, "client %u: no reply from n%u for %" PRIu64 " ms, %u in flight",

@@ -137,5 +137,7 @@ void client_wake(struct sim *sim, unsigned index, uint64_t delay_ns);
 
 /* Return whether a wake-up of client `index` is scheduled. */
 bool client_is_waking(const struct sim *sim, unsigned index);
+/* Return the time limit for a reply in this run. */
+uint64_t clients_wait_max_ms(const struct sim *sim);
 /* Return whether any client is waiting for a reply. */
 bool clients_busy(const struct sim *sim);

@@ -930,7 +930,7 @@ void net_settle(struct sim *sim)
 {
     static const uint64_t DIAL_MAX_NS = 25000000000;
     enum { SOON_NS = 10 * 1000 * 1000 };
-    if (sim->swarm.patience_ns != 0) {
+    if (sim->swarm.patience_ns != 0 || sim->swarm.has_unsupported_links) {
         drain_links(sim);
     }
     LIST_FOR (item, &sim->net.conns) {
