@@ -181,6 +181,23 @@ static void store(struct user_replication *sync)
     sync->storing_sequence = keyspace_sequence(sync->env->keyspace);
 }
 
+/* Return true if a live peer lacks `version`. The search begins at `*member`, and ends there. */
+static bool awaits_member(const struct user_replication *sync, uint64_t version, uint16_t *member)
+{
+    for (; *member < sync->members->count; ++*member) {
+        if (sync->links->peers[*member].live && sync->peers[*member].stored.version < version) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void plan_resend(struct user_replication *sync)
+{
+    sync->resend_version = sync->version;
+    sync->resend_ns = node_env_after_ns(sync->env, RESEND_MS);
+}
+
 /* Make `catalog` this node's catalog if it is newer. Return false if it is malformed. */
 static bool adopt(struct user_replication *sync, struct bytes catalog)
 {
@@ -193,7 +210,11 @@ static bool adopt(struct user_replication *sync, struct bytes catalog)
     buf_clear(&sync->catalog);
     buf_put_bytes(&sync->catalog, catalog);
     sync->version = version_of(catalog);
-    sync->resend_ns = node_env_after_ns(sync->env, RESEND_MS);
+    /* The node that has made the change sends it to all. A peer that still lacks an earlier one is
+     * not kept waiting for that. */
+    if (!awaits_member(sync, sync->resend_version, &(uint16_t){0})) {
+        plan_resend(sync);
+    }
     return true;
 }
 
@@ -252,16 +273,15 @@ static void report_to_all(struct user_replication *sync)
 }
 
 /* A member that is not live may have a full send queue, and gets the catalog when it recovers. */
-static void send_to_those_behind(struct user_replication *sync)
+static void send_to_those_behind(struct user_replication *sync, uint64_t version)
 {
     for (uint16_t i = 0; i < sync->members->count; i++) {
         const struct link_peer *peer = &sync->links->peers[i];
-        if (peer->connection != NULL && peer->live &&
-            sync->peers[i].stored.version < sync->version) {
+        if (peer->connection != NULL && peer->live && sync->peers[i].stored.version < version) {
             send_version(sync, peer->connection, true);
         }
     }
-    sync->resend_ns = node_env_after_ns(sync->env, RESEND_MS);
+    plan_resend(sync);
 }
 
 /* -- Changes that wait for a majority. */
@@ -269,17 +289,6 @@ static void send_to_those_behind(struct user_replication *sync)
 static const struct users_report *report_of(const struct user_replication *sync, uint16_t member)
 {
     return member == sync->members->self ? &sync->stored : &sync->peers[member].stored;
-}
-
-/* Return true if a live peer lacks `version`. The search begins at `*member`, and ends there. */
-static bool awaits_member(const struct user_replication *sync, uint64_t version, uint16_t *member)
-{
-    for (; *member < sync->members->count; ++*member) {
-        if (sync->links->peers[*member].live && sync->peers[*member].stored.version < version) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* Count a report toward a change. A member that has promised a later ballot may have let that one
@@ -418,7 +427,7 @@ static void serve_reservations(struct user_replication *sync)
             answer_reservation(sync, sync->ballot + i);
         }
         sync->ballot = sync->attempts_count = 0;
-        send_to_those_behind(sync);
+        send_to_those_behind(sync, sync->version);
     }
     if (sync->ballot == 0 && !list_empty(&sync->reservations) && !is_ballot_in_progress(sync)) {
         begin_ballot(sync);
@@ -474,7 +483,7 @@ void user_replication_share(struct user_replication *sync, struct bytes catalog,
             confirm(sync, share, i);
         }
     }
-    send_to_those_behind(sync);
+    send_to_those_behind(sync, sync->version);
     advance(sync);
 }
 
@@ -686,7 +695,7 @@ void user_replication_on_durable(struct user_replication *sync, uint64_t sequenc
 void user_replication_on_tick(struct user_replication *sync)
 {
     if (sync->version > 0 && sync->env->now.ns >= sync->resend_ns) {
-        send_to_those_behind(sync);
+        send_to_those_behind(sync, sync->resend_version);
     }
     if (sync->reported_stops_all != stops_all(sync)) {
         report_to_all(sync);

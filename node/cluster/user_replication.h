@@ -72,7 +72,8 @@ struct user_replication {
     struct users_report stored;  /* What is durable. */
     struct users_report storing; /* What is being written. */
     uint64_t storing_sequence;   /* The commit that makes it durable; 0 if none. */
-    uint64_t resend_ns;          /* When peers that are behind next get the catalog. */
+    uint64_t resend_ns;          /* When the catalog next goes to the peers */
+    uint64_t resend_version;     /* that lack this version. */
     bool reported_stops_all;     /* See WIRE_USERS. */
 
     struct list reservations; /* The changes that wait for a ballot, oldest first. */
