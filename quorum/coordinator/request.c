@@ -167,6 +167,7 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
         .r = op->needs_majority ? 0 : op->r,
         .w = op->needs_majority ? 0 : op->w,
         .needs_majority = op->needs_majority,
+        .may_extend = !op_is_write(op->kind), /* The contract bounds the time of a write. */
         .may_lower = op->one_round && !op->regional,
         .w_includes_r = op->kind == OP_BULK_WRITE,
         .scope = scope_of(op),
