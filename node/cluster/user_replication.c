@@ -146,16 +146,22 @@ bool user_replication_has_majority(const struct user_replication *sync)
     return is_majority(sync, &live);
 }
 
-/* Return true if a connected member has a newer catalog. */
-static bool is_behind(const struct user_replication *sync)
+/* Return the version of the newest catalog that a connected member has. */
+static uint64_t newest_version(const struct user_replication *sync)
 {
+    uint64_t version = 0;
+
     for (uint16_t i = 0; i < sync->members->count; i++) {
-        if (sync->links->peers[i].connection != NULL &&
-            sync->peers[i].stored.version > sync->version) {
-            return true;
+        if (sync->links->peers[i].connection != NULL) {
+            version = MAX(version, sync->peers[i].stored.version);
         }
     }
-    return false;
+    return version;
+}
+
+static bool is_behind(const struct user_replication *sync)
+{
+    return newest_version(sync) > sync->version;
 }
 
 /* -- Storing and sending. */
@@ -564,11 +570,23 @@ static bool renew(struct user_replication *sync)
         }
     }
     struct weight weight = weigh_members(sync, &heard);
-    if (2 * weight.some < weight.all || is_behind(sync)) {
+    /* A node that gets a stream of changes through others is always behind. Once it has the version
+     * that was the newest at some time, its users are confirmed as of that time. */
+    if (sync->version >= sync->awaited_version) {
+        sync->confirmed_ns = MAX(sync->confirmed_ns, sync->awaited_ns);
+    }
+    if (2 * weight.some < weight.all) {
         return false;
     }
-    sync->confirmed_ns = MAX(sync->confirmed_ns, oldest_ns);
-    return true;
+    if (!is_behind(sync)) {
+        sync->confirmed_ns = MAX(sync->confirmed_ns, oldest_ns);
+        return true;
+    }
+    if (sync->version >= sync->awaited_version) {
+        sync->awaited_version = newest_version(sync);
+        sync->awaited_ns = oldest_ns;
+    }
+    return false;
 }
 
 /* Return the state of a node that has been serving, and has not confirmed its users in time. */

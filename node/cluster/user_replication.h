@@ -84,6 +84,8 @@ struct user_replication {
 
     bool is_confirmed;         /* The node has begun to rely on its users since it started. */
     uint64_t confirmed_ns;     /* As of when half of the members have confirmed them; 0: never. */
+    uint64_t awaited_version;  /* Once the node has this one, */
+    uint64_t awaited_ns;       /* they are confirmed as of this time. */
     uint64_t regional_from_ns; /* From when its region suffices for a starting node; 0: unset. */
     enum users_state state;    /* At the last tick of a node that is confirmed. */
     enum users_state judged;   /* That of a node beyond its limit, */
