@@ -737,9 +737,9 @@ static void on_job_timeout(struct pending_request *request)
 }
 
 /* A job that tries once stands for a plain write, so its caller does not wait for as long as a
- * transaction can take. After one timeout, a job that has not begun makes way for that write. After
- * two, the caller is told that the outcome is unknown, wherever the job is. The job then begins no
- * further attempt, and ends unobserved. */
+ * transaction can take. After one timeout, a job that has not begun makes way for that write, also
+ * at a peer. After two, the caller is told that the outcome is unknown, wherever the job is. The
+ * job then begins no further attempt, and ends unobserved. */
 static void on_patience(void *context, struct timer *timer)
 {
     struct txn_scheduler *scheduler = context;
@@ -748,10 +748,10 @@ static void on_patience(void *context, struct timer *timer)
     struct env *env = scheduler->env;
 
     if (job->state == TXN_JOB_QUEUED && txn_job_tries_once(job)) {
-        expire(scheduler, job);
+        fail(scheduler, job, OUTCOME_TIME_LIMIT);
     } else if (env->now.ns < job->reply_by_ns) {
         timer_set(env->timers, timer, job->reply_by_ns);
-    } else {
+    } else if (job->origin.member == QUORUM_MEMBER_NONE) {
         const struct txn_result result = {.outcome = OUTCOME_UNCERTAIN,
                                           .partition = partition_of_key(env, job->keys[0].key)};
         txn_job_cut_off(job, env, env->now.ns);
@@ -880,6 +880,12 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
     for (uint32_t i = 0; i < job->programs_count; i++) {
         follow_cutoff(scheduler->env, job, job->programs[i].cutoff);
     }
+    if (job->tries_once) {
+        uint64_t timeout_ns = job->timeout_ms * NS_PER_MS;
+        job->reply_by_ns = job->received_ns + 2 * timeout_ns;
+        job->patience = (struct timer){.fire = on_patience, .context = scheduler};
+        timer_set(scheduler->env->timers, &job->patience, job->received_ns + timeout_ns);
+    }
 }
 
 /* Return OUTCOME_DONE if the request is admitted, and otherwise the reason for refusing it. */
@@ -954,12 +960,6 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     job->has_fixed_deadline = request->has_fixed_deadline;
     job->tries_once = request->tries_once;
     adopt(scheduler, job, first_deadline_ns(env, job));
-    if (job->tries_once) {
-        uint64_t timeout_ns = job->timeout_ms * NS_PER_MS;
-        job->reply_by_ns = env->now.ns + 2 * timeout_ns;
-        job->patience = (struct timer){.fire = on_patience, .context = scheduler};
-        timer_set(env->timers, &job->patience, env->now.ns + timeout_ns);
-    }
     if (stream != 0) {
         map_set(&scheduler->streams, stream, job);
     }
