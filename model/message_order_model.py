@@ -11,8 +11,8 @@ The rules, with the mutant that removes each:
   2. A yes names what the voter remembers. The attempt's first publication follows all that the quorum names (one_vote_counts).
   3. Every further publication of an attempt follows the one before it (batch_not_chained).
   4. A node holds a publication until it has delivered those that it follows (nothing_held).
-  5. The votes are lost if a reply is taken from a receipt. Its publication is then held until the earlier ones have arrived
-     (receipt_follows_nothing).
+  5. The votes are lost if a reply is taken from a receipt, or if the voters have committed by themselves. The publication is
+     then held until the earlier ones have arrived (receipt_follows_nothing).
 
 A reply can take any time, and a publication is lost if the node of its client fails first. A second search adds this to a key
 that has one voter:
