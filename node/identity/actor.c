@@ -7,9 +7,13 @@
 #include "quorum/record/timestamp.h"
 
 enum {
-    /* The stored bound is this far ahead of the HLC, and a crash advances the HLC by as much. A
+    /* The stored bound is this far ahead of the wall clock, and a crash advances the HLC to it. A
      * leap of more than RANK_HORIZON_MS would make the other nodes refuse flushes in flight. */
-    HLC_AHEAD_MS = 1000,
+    WALL_AHEAD_MS = 1000,
+    /* It is also this far ahead of the HLC. A restart takes longer, so the leaps of a node that
+     * keeps crashing do not add up. At the level quorum, its writes would otherwise outrank later
+     * ones. */
+    HLC_AHEAD_MS = 100,
     MEMBER_BITS = 20,
     RANDOM_BITS = 64 - MEMBER_BITS - ACTOR_GENERATION_BITS,
 };
@@ -121,7 +125,9 @@ bool actor_extend_hlc(struct actor *actor)
         return false;
     }
     /* The bound shares a batch with the writes that advanced the HLC, so it never lags them. */
-    actor->hlc_bound = keyspace_hlc(actor->env->keyspace) + ((uint64_t)HLC_AHEAD_MS << 16);
+    uint64_t wall_ms = (uint64_t)MAX(actor->env->now.wall_ms, (int64_t)0);
+    actor->hlc_bound = MAX(keyspace_hlc(actor->env->keyspace) + ((uint64_t)HLC_AHEAD_MS << 16),
+                           (wall_ms + WALL_AHEAD_MS) << 16);
     node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), actor->hlc_bound);
     return true;
 }
