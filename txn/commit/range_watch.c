@@ -12,7 +12,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/env/snitch.h"
 #include "quorum/record/tally.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/membership/configuration.h"
@@ -177,7 +176,8 @@ static void end_round(struct range_watch *watch, bool succeeds)
 }
 
 /* Only the members that have granted a lock before the flush can confirm it. The flush waits
- * briefly for those beyond the quorum, so that it still succeeds if one member fails. */
+ * for those beyond the quorum until they would count as stopped, so that it still succeeds if one
+ * member fails. */
 static bool awaits_spare_grants(struct range_watch *watch)
 {
     struct env *env = watch->protocol->env;
@@ -185,8 +185,11 @@ static bool awaits_spare_grants(struct range_watch *watch)
     if (watch->phase != TAKING || !has_any(watch, IS_AWAITED)) {
         return false;
     }
-    if (watch->late_ns == 0) {
-        watch->late_ns = env->now.ns + SNITCH_VERY_SLOW_MS * NS_PER_MS;
+    bool is_new = watch->late_ns == 0;
+    for (uint16_t member = 0; is_new && member < env->options.members_count; member++) {
+        if ((watch->members[member] & IS_AWAITED) != 0) {
+            watch->late_ns = MAX(watch->late_ns, env->now.ns + member_patience_ns(env, member));
+        }
     }
     pending_wake_at(env, &watch->pending, watch->late_ns);
     return env->now.ns < watch->late_ns;
