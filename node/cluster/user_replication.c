@@ -552,10 +552,10 @@ static uint32_t stale_max_ms(const struct user_replication *sync)
     return limit_ms == OPTIONS_USERS_STALE_AUTO ? STALE_AUTO_MS : limit_ms;
 }
 
-/* Return true, and advance confirmed_ns, if half of the members confirm this node's catalog. */
+/* Return true, and advance confirmed_ns, if half of the members confirm this node's catalog. One
+ * that has not answered for long is left out, because it would hold that time back. */
 static bool renew(struct user_replication *sync)
 {
-    uint32_t window_ms = MAX(stale_max_ms(sync), (uint32_t)QUIET_DETECTION_MS);
     uint64_t oldest_ns = sync->env->now.ns;
     struct member_set heard = {0};
 
@@ -564,7 +564,7 @@ static bool renew(struct user_replication *sync)
             continue;
         }
         uint64_t at_ns = i == sync->members->self ? sync->env->now.ns : heard_ns(sync, i);
-        if (node_env_since_ms(sync->env, at_ns) <= window_ms) {
+        if (node_env_since_ms(sync->env, at_ns) <= QUIET_DETECTION_MS) {
             member_set_add(&heard, i);
             oldest_ns = MIN(oldest_ns, at_ns);
         }
