@@ -16,9 +16,9 @@ static bool on_stalled(void *context, const struct attempt_header *header, struc
     return txn_decisions_on_stalled(&protocol->decisions, header, encoded, outcome);
 }
 
-static void on_outdated(void *protocol, struct bytes key)
+static void on_outdated(void *protocol, struct bytes key, uint16_t coordinator)
 {
-    txn_read_repair(protocol, key);
+    txn_read_repair(protocol, key, coordinator);
 }
 
 void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds,

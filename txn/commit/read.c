@@ -411,13 +411,16 @@ static void on_repaired(void *context, uint64_t bit, const void *answer)
     protocol->repairing &= ~bit;
 }
 
-void txn_read_repair(struct txn_protocol *protocol, struct bytes key)
+void txn_read_repair(struct txn_protocol *protocol, struct bytes key, uint16_t relay)
 {
     const struct env *env = protocol->env;
     uint64_t bit = 1ULL << hash_seeded(key, env->options.hash_seed) % 64;
+    uint32_t all = (1U << env->replicas[partition_of_key(env, key)].count) - 1;
     const struct op op = {.kind = OP_GET,
                           .compares = true,
                           .omitted_size_min = 1,
+                          .relay = relay,
+                          .relay_reaches = relay != env->options.self ? all : 0,
                           .timeout_ms = env->config->request_timeout_ms,
                           .key = key};
 

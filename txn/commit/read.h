@@ -48,8 +48,8 @@ void txn_read_range(struct txn_protocol *protocol, struct bytes key, struct txn_
                     bool wants_latest, uint64_t deadline_ns, struct txn_read_waiter waiter);
 /* Bring this replica's copy of `key` up to date with a linearizable read, whose result is dropped.
  * The keys are hashed into 64 classes, and the call does nothing while such a read of the same
- * class is running. */
-void txn_read_repair(struct txn_protocol *protocol, struct bytes key);
+ * class is running. The replicas that this node does not reach are asked through `relay`. */
+void txn_read_repair(struct txn_protocol *protocol, struct bytes key, uint16_t relay);
 /* Serve a MESSAGE_TXN_READ. A message about the wrong kind of key is dropped. */
 void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
                          const struct message *message);

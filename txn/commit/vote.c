@@ -334,7 +334,8 @@ static void check_record(struct check *check, const struct attempt_item *it,
          * Unless the replica repairs the key itself, every attempt would then fail until
          * anti-entropy has run. */
         if (it->latest_hlc != 0 && rank_compare(it->read_rank, rank_to_exceed(object)) > 0) {
-            check->voter->hooks.on_outdated(check->voter->hooks.context, it->key);
+            check->voter->hooks.on_outdated(check->voter->hooks.context, it->key,
+                                            check->header.id.coordinator);
         }
     }
     check->part->sequence =

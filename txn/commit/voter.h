@@ -35,7 +35,7 @@ struct txn_voter_hooks {
                        enum txn_verdict outcome);
     /* The coordinator has read a later version of `key` through a quorum than this replica holds,
      * so the key should be repaired. The hook must not call the voter. */
-    void (*on_outdated)(void *context, struct bytes key);
+    void (*on_outdated)(void *context, struct bytes key, uint16_t coordinator);
     void *context;
 };
 
