@@ -11,7 +11,7 @@ struct arena_block {
     size_t size; /* Bytes of data that follow this header. */
 };
 
-_Static_assert(sizeof(struct arena_block) % ARENA_ALIGN == 0, "data behind a block is aligned");
+static_assert(sizeof(struct arena_block) % ARENA_ALIGN == 0, "data behind a block is aligned");
 
 static uint8_t *block_data(struct arena_block *block)
 {

@@ -8,7 +8,6 @@
  * bound every size. Only base/ calls malloc and free. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -142,4 +142,4 @@ static inline void be64_set(uint8_t *at, uint64_t value)
     memcpy(at, &value, sizeof(value));
 }
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "be32 and be64 swap");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "be32 and be64 swap");

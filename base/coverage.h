@@ -10,8 +10,6 @@
  * syntax and generate no code, so the condition must have no side effects. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Count the mark `name`, a string literal, if `reached` is true. tests/lib/harnesses/coverage.c
  * defines this function. */
 void coverage_count(const char *name, bool reached);

@@ -1,6 +1,6 @@
 #include "base/recent_map.h"
 
-_Static_assert(sizeof(void *) == sizeof(uint64_t), "a value is stored as a pointer");
+static_assert(sizeof(void *) == sizeof(uint64_t), "a value is stored as a pointer");
 
 void recent_map_init(struct recent_map *map, size_t capacity)
 {

@@ -90,12 +90,12 @@ struct schema {
 #define SCHEMA_DEFINE(tag, check, ...)                                                             \
     static bool tag##_accept(void *value)                                                          \
     {                                                                                              \
-        __attribute__((unused)) struct tag *it = value;                                            \
+        [[maybe_unused]] struct tag *it = value;                                                   \
         return check;                                                                              \
     }                                                                                              \
     static const struct schema *tag##_schema(void)                                                 \
     {                                                                                              \
-        __attribute__((unused)) typedef struct tag self;                                           \
+        [[maybe_unused]] typedef struct tag self;                                                  \
         static const struct schema_field FIELDS[] = {{0}, __VA_ARGS__};                            \
         static const struct schema SCHEMA = {#tag, FIELDS, ARRAY_COUNT(FIELDS), tag##_accept};     \
         return &SCHEMA;                                                                            \

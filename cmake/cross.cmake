@@ -1,11 +1,14 @@
-# The toolchain file of `./dev SUBCOMMAND --arch ARCHITECTURE`: Debian's cross compiler and multiarch libraries.
+# The toolchain file of `./dev SUBCOMMAND --arch ARCHITECTURE`: Clang, and Debian's multiarch libraries.
 # qemu-user runs the programs that the build and the tests need.
 set(CMAKE_TRY_COMPILE_PLATFORM_VARIABLES ARCHITECTURE)
 execute_process(COMMAND dpkg-architecture --force --host-arch ${ARCHITECTURE} --query DEB_HOST_GNU_CPU
   OUTPUT_VARIABLE CMAKE_SYSTEM_PROCESSOR OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET COMMAND_ERROR_IS_FATAL ANY)
 set(CMAKE_SYSTEM_NAME Linux)
-set(CMAKE_C_COMPILER ${CMAKE_SYSTEM_PROCESSOR}-linux-gnu-gcc)
-set(CMAKE_CXX_COMPILER ${CMAKE_SYSTEM_PROCESSOR}-linux-gnu-g++)
+set(CMAKE_C_COMPILER clang-22)
+set(CMAKE_CXX_COMPILER clang++-22)
+set(CMAKE_C_COMPILER_TARGET ${CMAKE_SYSTEM_PROCESSOR}-linux-gnu)
+set(CMAKE_CXX_COMPILER_TARGET ${CMAKE_C_COMPILER_TARGET})
+set(CMAKE_LINKER_TYPE LLD)
 set(PKG_CONFIG_EXECUTABLE /usr/bin/${CMAKE_SYSTEM_PROCESSOR}-linux-gnu-pkg-config CACHE FILEPATH "")
 set(CMAKE_CROSSCOMPILING_EMULATOR /usr/bin/qemu-${CMAKE_SYSTEM_PROCESSOR})
 set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE ${ARCHITECTURE})

@@ -20,7 +20,7 @@ static const char *const KEYS[] = {
 };
 /* clang-format on */
 
-_Static_assert(ARRAY_COUNT(KEYS) <= 8 * sizeof(struct common_options_set), "each key has a bit");
+static_assert(ARRAY_COUNT(KEYS) <= 8 * sizeof(struct common_options_set), "each key has a bit");
 
 const char *common_options_key(unsigned index)
 {

@@ -58,10 +58,10 @@ struct option {
 };
 
 /* Enums and counts are stored as 32-bit numbers. */
-_Static_assert(sizeof(enum consistency) == 4 && sizeof(enum sync_mode) == 4, "enums have 32 bits");
-_Static_assert(sizeof(enum sloppy_option) == 4, "enums have 32 bits");
-_Static_assert(sizeof(enum scope) == 4 && sizeof(enum database_scope) == 4, "enums have 32 bits");
-_Static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
+static_assert(sizeof(enum consistency) == 4 && sizeof(enum sync_mode) == 4, "enums have 32 bits");
+static_assert(sizeof(enum sloppy_option) == 4, "enums have 32 bits");
+static_assert(sizeof(enum scope) == 4 && sizeof(enum database_scope) == 4, "enums have 32 bits");
+static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
 
 /* clang-format off */
 #define KB ((uint64_t)1024)
@@ -718,7 +718,7 @@ enum err options_set_quorum_databases(struct options *options, uint16_t mask, st
     unsigned changed = options_quorum_databases(options) ^ mask;
     enum err err = OK;
 
-    _Static_assert(OPTIONS_DATABASES_COUNT == 16, "the mask has a bit for each database");
+    static_assert(OPTIONS_DATABASES_COUNT == 16, "the mask has a bit for each database");
     if (mask == 0 || mask == UINT16_MAX) {
         options->consistency = mask == 0 ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_QUORUM;
     }

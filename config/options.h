@@ -112,7 +112,7 @@ struct options_database {
  * UINT32_MAX. The shell replaces OPTIONS_AUTO in cache-bytes by a size, and `instances` of 0, which
  * is auto, by a number. */
 struct options {
-#define OPTION(name, type, field, ...) __typeof__(type) field;
+#define OPTION(name, type, field, ...) typeof(type) field;
 #define GROUP_OPTION(group, ...) OPTION(__VA_ARGS__)
 #define BEGIN_GROUP(tag) struct tag {
 #define END_GROUP(group)                                                                           \

@@ -5,8 +5,6 @@
  * Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 enum { SUBJECT_PATTERNS_MAX = 12 };
 
 struct option_subject {

@@ -39,7 +39,7 @@ def linters(build: str) -> dict[tuple[str, ...], list[str]]:
     """Return the command for each group of suffixes. clang-tidy finds the compiler's options in `build`."""
     return {
         (".c", ".h"): [
-            "clang-tidy",
+            "clang-tidy-22",
             "--quiet",
             f"-p={build}",
             f"--checks={','.join(C_CHECKS)}",
@@ -47,7 +47,7 @@ def linters(build: str) -> dict[tuple[str, ...], list[str]]:
             "--extra-arg=-w",  # The compiler's warnings are the business of the build.
         ],
         (".sh",): ["shellcheck"],
-        (".js", ".mjs"): ["npx", "--yes", "eslint@9", "--no-config-lookup", *(f"--rule={r}: error" for r in JS_RULES)],
+        (".js", ".mjs"): ["npx", "--yes", "eslint@10", "--no-config-lookup", *(f"--rule={r}: error" for r in JS_RULES)],
         (".py",): [
             sys.executable,
             "-m",

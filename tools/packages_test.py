@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-TOOLS = ("sh", "awk", "dirname", "cat", "cmp", "mkdir", "ninja", "cc", "c++", "pkg-config", "redis-cli", "pkill")
+TOOLS = ("sh", "awk", "dirname", "cat", "cmp", "mkdir", "ninja", "pkg-config", "redis-cli", "pkill")
 ABSENT = ["no-command", "/no/file"]
 LEFT_TO_CMAKE = ["no/header.h", "no-module.pc", "/no/script.js"]
 

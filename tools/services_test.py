@@ -47,11 +47,11 @@ def packages_of(*words: str) -> set[str]:
 
 def main() -> None:
     run = packages_of("run")
-    assert {"cmake", "nftables"} <= run and "redis-server" not in run, run
+    assert {"ninja-build", "nftables"} <= run and "redis-server" not in run, run
     assert packages_of("chaos", "split.chaos") == run
     assert packages_of("differ") == run | {"redis-server"}
     assert packages_of("bench", "--overload") == run | {"redis-server", "openssl"}
-    assert packages_of("deps") > run | {"redis-server", "openssl", "clang", "black", "openssh-server"}
+    assert packages_of("deps") > run | {"redis-server", "openssl", "clang-22", "black", "openssh-server"}
     commands = commands_of("deps")
     assert "deb-systemd-helper disable dependency.service" in commands, commands
     assert "invoke-rc.d --quiet dependency stop" in commands and "update-rc.d dependency disable" in commands, commands

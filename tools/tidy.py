@@ -252,9 +252,6 @@ def check_lines(source):
             yield number, f"{len(line)} columns, at most {COLUMNS_MAX}"
         if re.search(r"\b(TO[D]O|FIX[M]E|X[X]X|HA[C]K)\b", line):
             yield number, "a note to do something later; do it or leave it out"
-        # gcc accepts this silently, because the constant comes from a system header.
-        if re.match(r"(enum | +[A-Z][A-Z0-9_]* = ).*\b(UINT32_MAX|U?INT64_MAX|SIZE_MAX)\b", code):
-            yield number, "an enumerator beyond int, which clang refuses"
         if source.path != "base/time_units.h" and (
             PRIVATE_UNIT.search(code) or source.is_product and BARE_UNIT.search(code)
         ):

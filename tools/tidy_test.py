@@ -65,7 +65,6 @@ CASES = [
         "node/io/datadir.c:5: CLOCK_REALTIME reads the wall clock",
     ),
     ({"ring/e.h": "void f(void) { malloc (1); }"}, "ring/e.h:1: malloc is allowed only in base/"),
-    ({"tests/a.h": "enum { NEVER = UINT32_MAX };"}, "tests/a.h:1: an enumerator beyond int"),
     ({"ring/f.h": "bool f(void) { return MUTANT(low_timestamp); }"}, "ring/f.h:1: a mutant belongs in a .c file"),
     ({"ring/i.h": "int f(void) { return MAX(g(a) /\n ++n, b); }"}, "ring/i.h:2: `++` in an argument of MAX"),
     ({"ring/j.h": "void f(void) { MAYBE(a += 1); }"}, "ring/j.h:1: `+=` in an argument of MAYBE"),

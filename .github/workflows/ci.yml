@@ -38,6 +38,17 @@ jobs:
       - uses: actions/checkout@v4
       - name: Trust the checkout, which belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - name: Install GCC and CMake
+        run: tools/toolchain.sh /opt/toolchain && echo /opt/toolchain/commands >>"$GITHUB_PATH"
+      - name: Let programs find the sanitizers of that compiler
+        run: echo /opt/toolchain/gcc/lib >/etc/ld.so.conf.d/00-gcc.conf && ldconfig
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - uses: actions/cache@v4
         with:
           path: /tmp/ccache

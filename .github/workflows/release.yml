@@ -31,6 +31,8 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - name: Install GCC and CMake
+        run: tools/toolchain.sh /opt/toolchain && echo /opt/toolchain/commands >>"$GITHUB_PATH"
       - run: ./dev release "$GITHUB_REF_NAME" --repository "ghcr.io/${GITHUB_REPOSITORY,,}"
       - uses: actions/upload-artifact@v4
         with:

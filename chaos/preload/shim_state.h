@@ -7,7 +7,6 @@
 
 #include <limits.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { SHIM_FDS_MAX = 65536 };

@@ -19,7 +19,7 @@ struct header {
     char link[100], magic[6], version[2], unused[247];
 };
 
-_Static_assert(sizeof(struct header) == BLOCK_SIZE, "a header is one block");
+static_assert(sizeof(struct header) == BLOCK_SIZE, "a header is one block");
 
 static const uint8_t ZEROS[BLOCK_SIZE];
 

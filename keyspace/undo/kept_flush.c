@@ -127,7 +127,7 @@ struct bytes kept_entry_key(struct arena *arena, uint64_t number, struct bytes r
 
 struct bytes kept_entries_begin(void)
 {
-    _Static_assert(QUORUM_MEMBER_NONE == 0xffff, "the key of a hint begins with a member");
+    static_assert(QUORUM_MEMBER_NONE == 0xffff, "the key of a hint begins with a member");
 
     return BYTES_LITERAL("\xff\xff");
 }

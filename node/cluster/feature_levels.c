@@ -4,7 +4,7 @@
 #include "node/peer/control.h"
 #include "quorum/record/tally.h"
 
-_Static_assert(NODE_FORMAT_FIRST + FEATURE_LEVEL_MAX <= UINT8_MAX, "the format is one byte");
+static_assert(NODE_FORMAT_FIRST + FEATURE_LEVEL_MAX <= UINT8_MAX, "the format is one byte");
 
 void feature_levels_start(struct feature_levels *levels, uint8_t supported)
 {

@@ -1,7 +1,7 @@
 #include "node/env/disk_load.h"
 
-_Static_assert((int)FILLS_MAX == STORAGE_LOADS_MAX, "each incoming fill has a load");
-_Static_assert((int)FILLS_MAX == STORAGE_FILL_SNAPSHOTS_MAX, "each outgoing fill has a snapshot");
+static_assert((int)FILLS_MAX == STORAGE_LOADS_MAX, "each incoming fill has a load");
+static_assert((int)FILLS_MAX == STORAGE_FILL_SNAPSHOTS_MAX, "each outgoing fill has a snapshot");
 
 const struct fill_report *disk_load_execute(disk_load_function *add_part, struct storage *storage,
                                             const struct fill_piece *piece, struct arena *arena)

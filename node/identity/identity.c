@@ -13,7 +13,7 @@ static void compute_bootstrap_hash(const struct options *options,
                                    const struct member_table *members, uint32_t partitions,
                                    uint8_t hash[16])
 {
-    static const uint8_t key[16] = "ringfort genesis";
+    static const uint8_t key[] = "ringfort genesis";
     char regions[REGION_COUNTS_TEXT_SIZE];
     struct buf text;
 

@@ -13,7 +13,7 @@
 enum { BLOCK_SIZE = 4096 }; /* O_DIRECT needs whole, aligned blocks. */
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* Of every struct disk_wait. */
-static _Thread_local struct disk_timer *thread_timer;
+static thread_local struct disk_timer *thread_timer;
 
 void disk_wait_add(struct disk_wait *wait, uint64_t took_ns)
 {
@@ -96,7 +96,7 @@ ssize_t __wrap_write(int fd, const void *from, size_t size)
 /* Return false if the file cannot be read, as when a compaction has just deleted it. */
 static bool read_block(int directory, const char *name)
 {
-    _Alignas(BLOCK_SIZE) char block[BLOCK_SIZE];
+    alignas(BLOCK_SIZE) char block[BLOCK_SIZE];
     int fd = openat(directory, name, O_RDONLY | O_CLOEXEC | O_DIRECT);
 
     if (fd < 0) {

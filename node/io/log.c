@@ -13,8 +13,8 @@
 #include "base/time_units.h"
 #include "node/io/log_output.h"
 
-_Static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "the two enums of log levels must match");
-_Static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "the two enums of log levels must match");
+static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "the two enums of log levels must match");
+static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "the two enums of log levels must match");
 
 /* Audit lines leave room for the last line of the process. */
 enum { AUDIT_WAITING_SIZE_MAX = LOG_OUTPUT_SIZE - 8 * LOG_LINE_MAX };

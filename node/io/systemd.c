@@ -152,7 +152,7 @@ bool systemd_receive(int fd, struct systemd_message *out)
 {
     static const char STATUS[] = "STATUS=", NOT_READY[] = "not ready: ";
     char text[512];
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(struct ucred))];
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(struct ucred))];
     struct iovec part = {text, sizeof(text) - 1};
     struct msghdr message = {.msg_iov = &part,
                              .msg_iovlen = 1,

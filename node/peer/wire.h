@@ -16,7 +16,7 @@ enum {
     WIRE_HEADER_SIZE = 42,
 };
 
-_Static_assert((int)WIRE_PUBLISH_CHUNK >= (int)MESSAGE_END, "the type numbers must not overlap");
+static_assert((int)WIRE_PUBLISH_CHUNK >= (int)MESSAGE_END, "the type numbers must not overlap");
 
 /* A decoded frame. */
 struct frame {

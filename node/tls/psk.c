@@ -7,7 +7,7 @@
 
 enum { IDENTITY_SIZE = 16, SALT_SIZE = 16, TAG_SIZE = 16, NONCE_SIZE = 12 };
 
-_Static_assert(SALT_SIZE + TAG_SIZE == PSK_DATAGRAM_OVERHEAD, "the header states the format");
+static_assert(SALT_SIZE + TAG_SIZE == PSK_DATAGRAM_OVERHEAD, "the header states the format");
 
 static const char IDENTITY_LABEL[] = "tls identity";
 /* OpenSSL resumes a session only if it has the same id context as the connection. */
@@ -39,7 +39,7 @@ static SSL_SESSION *key_of(SSL *ssl, enum secret which)
 static int offer_key(SSL *ssl, const EVP_MD *digest, const unsigned char **identity, size_t *size,
                      SSL_SESSION **session)
 {
-    static _Thread_local uint8_t mac[SECRET_MAC_SIZE]; /* OpenSSL copies it after this call. */
+    static thread_local uint8_t mac[SECRET_MAC_SIZE]; /* OpenSSL copies it after this call. */
 
     MAYBE(digest != NULL); /* The only cipher suite has the key's digest. */
     secret_sign(options_of(ssl), SECRET_OWN, IDENTITY_LABEL, (struct bytes){0}, mac);

@@ -1,9 +1,19 @@
 # Build from the root of the source tree:  docker build -f packaging/docker/Dockerfile -t localhost/ringfort .
 ARG BASE=docker.io/library/debian:12-slim
 
+FROM docker.io/mambaorg/micromamba:2 AS conda
+USER root
+COPY tools/toolchain.sh /
+RUN /toolchain.sh /opt/toolchain
+
+# With `--build-context toolchain=DIRECTORY`, a directory that tools/toolchain.sh has filled replaces this stage.
+FROM scratch AS toolchain
+COPY --from=conda /opt/toolchain /
+
 FROM $BASE AS build
+COPY --from=toolchain / /opt/toolchain
 COPY . /src
-RUN /src/dev package
+RUN PATH=/opt/toolchain/commands:$PATH /src/dev package
 
 # With `--build-context package=DIRECTORY`, the package in that directory replaces this stage, and nothing is compiled.
 FROM scratch AS package

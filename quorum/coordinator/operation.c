@@ -518,10 +518,9 @@ bool causal_has_seen(const struct op *op, const struct version *version)
 bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
                                   const struct request *request, const struct object *local)
 {
-    _Static_assert(RESTORED_SIZE_MAX +
-                           QUORUM_REPLICAS_MAX * (SIBLINGS_SIZE_MAX + VALUE_RECORD_MAX) <
-                       OBJECT_SIZE_MAX,
-                   "the merge of all copies of a record fits in a frame");
+    static_assert(RESTORED_SIZE_MAX + QUORUM_REPLICAS_MAX * (SIBLINGS_SIZE_MAX + VALUE_RECORD_MAX) <
+                      OBJECT_SIZE_MAX,
+                  "the merge of all copies of a record fits in a frame");
     const struct options *config = coordinator->env->config;
     uint64_t count_max = config->siblings_max;
     uint64_t size_max = MIN(config->max_value_bytes, (uint64_t)SIBLINGS_SIZE_MAX);

@@ -8,7 +8,6 @@
  * half of its timeout. Pure; owns no memory. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

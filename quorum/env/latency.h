@@ -7,7 +7,6 @@
  * excluded. Pure; owns no memory. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

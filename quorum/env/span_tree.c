@@ -8,7 +8,7 @@
 
 enum { NONE = UINT16_MAX };
 
-_Static_assert((int)TRACE_SPANS_MAX < (int)NONE, "the index of a span has 16 bits");
+static_assert((int)TRACE_SPANS_MAX < (int)NONE, "the index of a span has 16 bits");
 
 /* No difference of two valid times reaches this, and a sum of both does not overflow. */
 static const int64_t UNBOUNDED = 2 * (int64_t)SPAN_TIME_MAX + 1;

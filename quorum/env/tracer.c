@@ -14,7 +14,7 @@ enum {
     EXPENDABLE_MS = 10000, /* An older trace, as of a blocked client, makes room for a new one. */
 };
 
-_Static_assert(TRACE_SPANS_MAX <= 1 << INDEX_BITS, "a span has room for its index");
+static_assert(TRACE_SPANS_MAX <= 1 << INDEX_BITS, "a span has room for its index");
 
 static const uint64_t REQUESTED = 1ULL << 63, INDEX_MASK = (1U << INDEX_BITS) - 1;
 

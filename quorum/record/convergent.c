@@ -507,8 +507,8 @@ static bool is_removed(const struct entry *entry)
 /* Choose the type, and unlink the entries that are removed or of a hidden type. */
 static void keep_survivors(struct convergent *joined)
 {
-    _Static_assert(VALUE_SET < VALUE_ZSET && VALUE_ZSET < VALUE_HASH,
-                   "the order in which types hide");
+    static_assert(VALUE_SET < VALUE_ZSET && VALUE_ZSET < VALUE_HASH,
+                  "the order in which types hide");
 
     for (const struct element *element = joined->first; element != NULL; element = element->next) {
         for (const struct entry *entry = element->entries; entry != NULL; entry = entry->next) {

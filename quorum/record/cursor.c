@@ -6,7 +6,7 @@
 
 enum { FORMAT = 1, HEAD_SIZE = 1 + 8, POSITION_SIZE_MAX = KEY_USER_MAX + 64 };
 
-_Static_assert(CURSOR_ALL_DATABASES == (1 << QUORUM_DATABASES) - 1, "one bit for each database");
+static_assert(CURSOR_ALL_DATABASES == (1 << QUORUM_DATABASES) - 1, "one bit for each database");
 
 void log_cursor_encode(const struct log_cursor *cursor, struct buf *out)
 {

@@ -18,7 +18,6 @@
 
 #include "base/time_units.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

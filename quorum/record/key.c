@@ -117,7 +117,7 @@ bool key_is_token(struct bytes key)
 
 struct bytes key_of_payload(struct arena *arena, struct bytes key)
 {
-    _Static_assert(KEY_PAYLOAD_BIT << 8 == SLOTS_COUNT, "the first bit that no slot has");
+    static_assert(KEY_PAYLOAD_BIT << 8 == SLOTS_COUNT, "the first bit that no slot has");
     uint8_t *copy = arena_copy(arena, key.data, key.size);
 
     copy[0] |= KEY_PAYLOAD_BIT;

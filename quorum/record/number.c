@@ -156,7 +156,7 @@ struct bytes number_subtract(struct bytes a, struct bytes b, struct arena *arena
 
 enum { FLOAT_BITS = 64 }; /* Of the significand. */
 
-_Static_assert(LDBL_MANT_DIG >= FLOAT_BITS && LDBL_MAX_EXP == 16384, "see number.h");
+static_assert(LDBL_MANT_DIG >= FLOAT_BITS && LDBL_MAX_EXP == 16384, "see number.h");
 
 long double number_round_float(long double value, long double remainder)
 {

@@ -1,8 +1,6 @@
 /* quorum/record/outcome.h - how an operation, a transaction or one of its steps has ended. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Only DONE and UNCERTAIN can have applied anything. The numbers are on the wire.
  * redis/session/outcome.c has the error that a client gets for each. */
 enum outcome {

@@ -13,7 +13,7 @@ enum {
 
 enum { HEAD_HAS_PAGES = 1, HEAD_HAS_TTLS = 2 };
 
-_Static_assert(TAG_OFFSET + 1 + sizeof(uint64_t) == KEY_PAGE_SIZE, "the layout in page.h");
+static_assert(TAG_OFFSET + 1 + sizeof(uint64_t) == KEY_PAGE_SIZE, "the layout in page.h");
 
 struct collection_id collection_id_make(uint16_t slot, uint64_t random_a, uint64_t random_b)
 {

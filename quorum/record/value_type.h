@@ -1,8 +1,6 @@
 /* quorum/record/value_type.h - the data type of a stored value. */
 #pragma once
 
-#include <stdbool.h>
-
 /* The numbers are on disk and on the wire. The payload of every type but VALUE_STRING is the head
  * of a collection (quorum/record/page.h). Each type has a row (redis/types/data_type.h). */
 enum value_type {
@@ -16,7 +14,7 @@ enum value_type {
     VALUE_TYPES_COUNT,
 };
 
-_Static_assert(VALUE_TYPES_COUNT <= 32, "a scan has one bit of a uint32_t for each type");
+static_assert(VALUE_TYPES_COUNT <= 32, "a scan has one bit of a uint32_t for each type");
 
 /* Return true for the two types that clients see as a string. */
 static inline bool value_type_is_string(enum value_type type)

@@ -20,7 +20,7 @@ enum {
     KEY_TABLE = 2 * RESPONSE_KEYS_MAX,
 };
 
-_Static_assert((KEY_TABLE & (KEY_TABLE - 1)) == 0, "the table is indexed with a mask");
+static_assert((KEY_TABLE & (KEY_TABLE - 1)) == 0, "the table is indexed with a mask");
 
 /* A log entry whose dot the receiver lacks. */
 struct missed_dot {

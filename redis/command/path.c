@@ -97,7 +97,7 @@ static enum command_path lone_path(const struct invocation *in)
                               has_transaction_quorums(in);
             break;
         }
-        __attribute__((fallthrough));
+        [[fallthrough]];
     case PATH_TRANSACTION:
         return !is_transaction && command->run_in_quorum_database != NULL && !has_transactions(in)
                    ? PATH_QUORUM_DATABASE

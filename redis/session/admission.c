@@ -44,7 +44,7 @@ enum queue_kind {
     QUEUE_ANY = 2 * QUEUE_KINDS, /* The request has not been examined. */
 };
 
-_Static_assert(QUEUE_ANY + 1 == ADMISSION_QUEUES_COUNT, "each queue has a list");
+static_assert(QUEUE_ANY + 1 == ADMISSION_QUEUES_COUNT, "each queue has a list");
 
 struct admission {
     struct list waiting;       /* The accounts with queued sessions, in the order of service. */

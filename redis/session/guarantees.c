@@ -19,7 +19,7 @@ enum {
 /* A key's hash begins with its slot and database, so that a range tombstone can be matched. */
 enum { HASH_BITS = 42, DATABASE_BITS = 8 };
 
-_Static_assert(SLOTS_COUNT <= 1 << (64 - HASH_BITS - DATABASE_BITS), "bits of a slot");
+static_assert(SLOTS_COUNT <= 1 << (64 - HASH_BITS - DATABASE_BITS), "bits of a slot");
 
 uint64_t guarantees_key_hash(struct bytes key)
 {

@@ -26,7 +26,7 @@ enum { NUMBER_BITS = 43, NUMBERS_PER_MS = 64 };
 
 static const uint64_t NUMBERS_COUNT = 1ULL << NUMBER_BITS;
 
-_Static_assert(CONFIGURATION_MEMBERS_MAX <= 1 << (53 - NUMBER_BITS), "ids are below 2^53");
+static_assert(CONFIGURATION_MEMBERS_MAX <= 1 << (53 - NUMBER_BITS), "ids are below 2^53");
 
 uint64_t sessions_first_number(int64_t wall_ms)
 {

@@ -348,7 +348,7 @@ static void find_places(const struct plan *plan, uint32_t partition, uint16_t *p
 {
     const uint16_t *replicas = plan_replicas(plan, partition);
 
-    _Static_assert(PLACE_N_MAX <= 16, "a bit for each replica");
+    static_assert(PLACE_N_MAX <= 16, "a bit for each replica");
     for (unsigned m = 0; m < plan->members_count; m++) {
         places[m] = (uint16_t)((1U << plan->replicas_count) - 1);
     }

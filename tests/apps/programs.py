@@ -50,7 +50,16 @@ class Installation:
             return [prefix / "bin/python", "-B", script]
         if script.suffix == ".mjs":
             self._install(
-                "package.json", ["npm", "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"]
+                "package.json",
+                [
+                    "npm",
+                    "install",
+                    "--engine-strict",
+                    "--no-package-lock",
+                    "--ignore-scripts",
+                    "--no-audit",
+                    "--no-fund",
+                ],
             )
             return [require("node"), shutil.copy(script, self.directory)]  # Imports resolve only next to node_modules.
         if script.suffix == ".sh":

@@ -7,7 +7,6 @@
  * of the demo (cli/demo_link.h) cannot be used, because libuv's timers count whole milliseconds. */
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>

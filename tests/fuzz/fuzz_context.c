@@ -32,8 +32,8 @@ const char *const FUZZ_MARKS[] = {"refused", "signed_taken", "signed_refused",
 static const uint8_t CLUSTER_ID[] = "cluster-of-fuzz";
 static const uint8_t CONTEXT_KEY[] = "secret-of-fuzz!";
 static const uint8_t OTHER_16[] = "fifteen letters";
-_Static_assert(sizeof(CLUSTER_ID) == 16 && sizeof(CONTEXT_KEY) == 16 && sizeof(OTHER_16) == 16,
-               "ids and keys have 16 bytes");
+static_assert(sizeof(CLUSTER_ID) == 16 && sizeof(CONTEXT_KEY) == 16 && sizeof(OTHER_16) == 16,
+              "ids and keys have 16 bytes");
 
 static const struct causal_token_binding BINDING = {
     .cluster_id = CLUSTER_ID,

@@ -9,7 +9,7 @@ import tempfile
 from chaos.support.checks import check
 from chaos.support.processes import run
 from tests.packaging.machines import ISOLATED, ROOT, SYSTEM_PATH
-from tests.packaging.roots import Root
+from tests.packaging.roots import Root, toolchain
 
 DOCKERFILE = ROOT / "packaging/docker/Dockerfile"
 OFFLINE = ["unshare", "--net", "sh", "-ec", 'ip link set lo up; exec "$0" "$@"']
@@ -88,6 +88,8 @@ class Store:
             context = tempfile.mkdtemp(dir=self.directory)
             shutil.copy(package, context)
             flags.append(f"--build-context=package={context}")
+        else:
+            flags.append(f"--build-context=toolchain={toolchain()}")
         self.buildah(
             "build", "--isolation=chroot", "--pull-never", f"--file={DOCKERFILE}", f"--tag={name}", *flags, ROOT
         )

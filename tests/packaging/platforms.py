@@ -1,10 +1,10 @@
 """Builds and tests the program on another platform: `./dev platform NAME`.
 
-debian-13 is a bare root, into which every run installs the packages again. It needs root and a Debian mirror.
+debian-13 is a bare root, into which every run installs the packages again. It needs root, micromamba and a Debian mirror.
 rocksdb-11 is this machine with conda-forge's RocksDB. It needs micromamba. Both run a newcomer's commands and the crash
 campaign, and need the ports of `./dev run`.
 
-arm64 is cross-compiled in a root of Debian 12, and runs under qemu-user. It needs root and a Debian mirror. Emulation shows
+arm64 is cross-compiled in a root of Debian 12, and runs under qemu-user. It needs the same as debian-13. Emulation shows
 neither the speed of an Arm processor nor its weaker memory order.
 
 The commands run in a copy of the source tree, in build/platform. Its builds are kept, so the next run compiles only

@@ -21,6 +21,12 @@ KEPT = ROOT / "build/platform"
 NATIVE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
 
 
+def toolchain():
+    """Return the directory with GCC and CMake for a bare Debian, whose own are too old."""
+    run([ROOT / "tools/toolchain.sh", KEPT / "toolchain"], 3600)
+    return KEPT / "toolchain"
+
+
 class Root:
     """A writable layer in `directory` above the read-only directories `lower`, topmost first."""
 
@@ -165,11 +171,13 @@ class Builder:
     def execute(self, text):
         """Run a shell script in the source tree, with its output on standard error. Each line must succeed."""
         mounts = [
-            "mkdir -p ringfort root/.cache/ccache",
+            "mkdir -p ringfort root/.cache/ccache opt/toolchain",
+            f"mount --bind -o ro {toolchain()} opt/toolchain",
             f"mount --bind {self.tree} ringfort",
             f"mount --bind {KEPT}/ccache root/.cache/ccache",
         ]
-        script = self.root.script(["sh", "-ec", f"export HOME=/root; cd /ringfort\n{text}"], mounts)
+        begin = "export HOME=/root PATH=/opt/toolchain/commands:$PATH; cd /ringfort"
+        script = self.root.script(["sh", "-ec", f"{begin}\n{text}"], mounts)
         self.interrupted.touch()
         status = subprocess.call([*ISOLATED, script], stdin=subprocess.DEVNULL, stdout=sys.stderr)
         if status >= 0:

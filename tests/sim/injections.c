@@ -435,7 +435,7 @@ static bool is_child(void)
     return child == 0;
 }
 
-static _Noreturn void end_child(bool has_passed)
+NORETURN static void end_child(bool has_passed)
 {
     (void)fflush(stdout);
     _exit(has_passed ? 0 : 1);

@@ -1,7 +1,6 @@
 /* tests/sim/options.h - parses the command line of ringfort-sim and formats replay commands. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

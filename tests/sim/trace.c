@@ -72,7 +72,7 @@ struct chained {
     uint64_t err, bytes; /* `bytes` is the hash of the payload. */
 };
 
-_Static_assert(sizeof(struct chained) == 6 * 8 + 4 * 4 + 2 * 8, "padding would be hashed");
+static_assert(sizeof(struct chained) == 6 * 8 + 4 * 4 + 2 * 8, "padding would be hashed");
 
 static struct bytes bytes_of_chained(const struct chained *chained)
 {

@@ -283,7 +283,7 @@ STEPS = [
         "The build, the short suite and the crash tests on Debian 13",
         "./dev platform debian-13",
         15,
-        own_files=("tests/packaging/platforms.py",),
+        own_files=("tests/packaging/platforms.py", "tools/toolchain.sh"),
         counts=PLATFORM_TESTS,
     ),
     Step(
@@ -291,7 +291,7 @@ STEPS = [
         "Emulated arm64: the tests, the simulator's hashes, and a cluster with both architectures",
         "./dev platform arm64",
         25,
-        own_files=("tests/packaging/platforms.py",),
+        own_files=("tests/packaging/platforms.py", "tools/toolchain.sh", "cmake/cross.cmake"),
         counts=PLATFORM_TESTS,
     ),
     Step(

@@ -5,7 +5,7 @@
 #include "base/hash.h"
 #include "redis/rdb/file.h"
 
-_Static_assert(sizeof(void *) >= sizeof(int64_t), "the map's values hold times");
+static_assert(sizeof(void *) >= sizeof(int64_t), "the map's values hold times");
 
 /* The commands and options of SET that give an expiry time. */
 static const struct form {

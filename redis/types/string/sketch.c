@@ -21,7 +21,7 @@ enum encoding { ENCODING_DENSE, ENCODING_SPARSE };
 static const char MAGIC[4] = {'H', 'Y', 'L', 'L'};
 static const uint64_t CACHE_STALE = (uint64_t)1 << 63;
 
-_Static_assert(SKETCH_REGISTERS == 1 << INDEX_BITS, "the low bits of a hash select a register");
+static_assert(SKETCH_REGISTERS == 1 << INDEX_BITS, "the low bits of a hash select a register");
 
 /* ---- Registers ---- */
 

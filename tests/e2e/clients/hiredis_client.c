@@ -6,7 +6,6 @@
  * every reply is as expected. */
 #include <hiredis/hiredis.h>
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

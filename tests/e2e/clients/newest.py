@@ -9,7 +9,7 @@ import shutil
 from chaos.support.checks import check
 from chaos.support.cluster import Cluster
 from chaos.support.processes import run
-from tests.e2e.clients.npm_client import HERE, INSTALL_S, converse, node_program, with_ports
+from tests.e2e.clients.npm_client import HERE, INSTALL_S, converse, with_ports
 from tests.support.cases import arguments, main
 
 PACKAGES = ["@valkey/valkey-glide", "iovalkey", "ioredis", "redis"]
@@ -17,8 +17,7 @@ PACKAGES = ["@valkey/valkey-glide", "iovalkey", "ioredis", "redis"]
 
 def body():
     given = arguments("directory")
-    node = node_program()
-    check(shutil.which("npm"), "npm is missing: ./dev deps installs it")
+    check(shutil.which("npm"), "this test needs Node.js 26, with npm")
     os.makedirs(given.directory, exist_ok=True)
     run(
         [
@@ -37,7 +36,7 @@ def body():
     for name in ("newest_client.mjs", "npm_claims.mjs"):
         shutil.copy(os.path.join(HERE, name), given.directory)
     with Cluster(given.ringfort, options={"sync": "os", "request-timeout-ms": 10000}) as cluster:
-        converse(cluster, with_ports([node, "newest_client.mjs"], cluster), given.directory)
+        converse(cluster, with_ports(["node", "newest_client.mjs"], cluster), given.directory)
 
 
 if __name__ == "__main__":

@@ -7,7 +7,6 @@ unreachable.
 
 import fcntl
 import os
-import re
 import shutil
 import subprocess
 
@@ -17,7 +16,6 @@ from chaos.support.processes import END_WITH_PARENT, read_text, run
 from tests.support.cases import arguments, main
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-NODE_VERSION_MIN = 18  # Debian 12 has 18.20, and every client here works with it.
 INSTALL_S = 240
 CLIENT_S = 120
 
@@ -33,29 +31,20 @@ def install(directory):
             return
         for name in ("package.json", "package-lock.json"):
             shutil.copy(os.path.join(HERE, name), directory)
-        check(shutil.which("npm"), "npm is missing: ./dev deps installs it")
+        check(shutil.which("npm"), "this test needs Node.js 26, with npm")
         try:
-            run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], INSTALL_S, cwd=directory)
+            run(
+                ["npm", "ci", "--engine-strict", "--ignore-scripts", "--no-audit", "--no-fund"],
+                INSTALL_S,
+                cwd=directory,
+            )
         except (Failed, subprocess.TimeoutExpired) as problem:
             raise Failed(
-                "the clients could not be fetched from the npm registry; this test needs it "
+                "the clients could not be installed; this test needs Node.js 26, and the npm registry "
                 f"once for each package-lock.json: {problem}"
             ) from None
         with open(installed, "w", encoding="utf-8") as file:
             file.write(lock_text)
-
-
-def node_program():
-    """Return the path of the system's Node.js."""
-    program = shutil.which("node")
-    check(program, "Node.js is missing: ./dev deps installs it")
-    version = run([program, "--version"]).strip()
-    number = re.match(r"v(\d+)", version)
-    check(
-        number and int(number[1]) >= NODE_VERSION_MIN,
-        f"{program} is {version}; the clients need {NODE_VERSION_MIN} or later",
-    )
-    return program
 
 
 def carry_out(cluster, words):
@@ -96,14 +85,13 @@ def converse(cluster, command, directory, obey=carry_out, seconds=CLIENT_S):
 
 def prepare(directory, client):
     """Install the script's dependencies and return the command that starts it."""
-    node = node_program()
     install(directory)
     name = os.path.basename(client)
     for script in (name, "npm_claims.mjs"):  # Imports resolve only next to node_modules.
         target = os.path.join(directory, script)
         shutil.copy(os.path.join(HERE, script), f"{target}.{os.getpid()}")
         os.replace(f"{target}.{os.getpid()}", target)
-    return [node, name]
+    return ["node", name]
 
 
 def with_ports(command, cluster):

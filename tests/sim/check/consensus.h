@@ -5,7 +5,6 @@
  * a new run id. The test takes microseconds, so every simulator run begins with it. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Run the test for `seed`. Return false if two different values were chosen. */

@@ -1,7 +1,6 @@
 /* tests/sim/check/due.h - checks that the due index leads to every value that will expire. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

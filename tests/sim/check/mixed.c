@@ -167,7 +167,7 @@ void mixed_send(struct sim *sim, struct sim_client *client, unsigned key)
     } else if (op.kind == MIXED_EXTEND) {
         add_text(&words, prng_chance(&sim->prng, 2) ? "PERSIST" : "EX 100000");
     }
-    _Static_assert(SHORT_TTL_MS == 600, "the number is also in the text");
+    static_assert(SHORT_TTL_MS == 600, "the number is also in the text");
     add_text(&words, op.has_ttl || op.kind == MIXED_SHORTEN ? "PX 600" : "");
     if (is_causal && !percent(&sim->prng, sim->swarm.context_none_percent) &&
         (op.source = pick_source(sim, key)) != 0) {

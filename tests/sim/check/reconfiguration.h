@@ -5,7 +5,6 @@
  * cluster such a bug loses data only together with other faults. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

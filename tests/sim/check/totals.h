@@ -1,8 +1,6 @@
 /* tests/sim/check/totals.h - statistics over many runs. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "tests/sim/sim.h"
 
 struct sim_totals {

@@ -8,7 +8,6 @@
  * The fault is disabled with R = 1, because an isolated clone can answer such reads. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct sim;

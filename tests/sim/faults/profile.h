@@ -6,7 +6,6 @@
  * but it can choose only about half of the profiles. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct prng;

@@ -59,7 +59,7 @@ static const struct {
 };
 
 #define X(name, guarantee, guard) +1
-_Static_assert(ARRAY_COUNT(MUTANTS) == 0 MUTANT_GOSSIP_LIST(X), "every gossip mutant needs a test");
+static_assert(ARRAY_COUNT(MUTANTS) == 0 MUTANT_GOSSIP_LIST(X), "every gossip mutant needs a test");
 #undef X
 
 int main(void)

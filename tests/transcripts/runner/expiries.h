@@ -4,7 +4,5 @@
  * while links fail and wall clocks jump by up to max-clock-drift-ms. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Run seeds 1 to `seeds`. Print the first script in which a value reappears, and return false. */
 bool expiries_hold(unsigned seeds);

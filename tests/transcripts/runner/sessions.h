@@ -5,8 +5,6 @@
  * reads, with R and W of 1 or 2. It must never read less than it has already written or read. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Run seeds 1 to `seeds`. Print the first script that violates the guarantee, and return false. */
 bool sessions_hold(unsigned seeds);
 /* Return whether a session adds no message and no delay at the default quorums, in fault-free

@@ -39,7 +39,7 @@ static uint64_t sweep_bytes_max; /* The most that one sweep has written. */
 
 static struct bytes key_of(unsigned slot)
 {
-    static uint8_t key[KEY_SIZE] = "..a-key.";
+    [[gnu::nonstring]] static uint8_t key[KEY_SIZE] = "..a-key.";
 
     be16_set(key, (uint16_t)slot);
     return (struct bytes){key, sizeof(key)};

@@ -888,7 +888,7 @@ static const struct {
 };
 
 #define X(name, guarantee, guard) +1
-_Static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_PAGE_GC_LIST(X), "every mutant needs a scenario");
+static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_PAGE_GC_LIST(X), "every mutant needs a scenario");
 #undef X
 
 TEST(each_scenario_passes_and_fails_with_its_mutant)

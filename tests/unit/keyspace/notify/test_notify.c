@@ -185,7 +185,7 @@ static const struct {
 };
 
 #define X(name, guarantee, guard) +1
-_Static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_NOTIFY_LIST(X), "every mutant needs a scenario");
+static_assert(ARRAY_COUNT(SCENARIOS) == 0 MUTANT_NOTIFY_LIST(X), "every mutant needs a scenario");
 #undef X
 
 TEST(each_scenario_succeeds_and_kills_its_mutant)

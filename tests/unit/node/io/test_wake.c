@@ -15,7 +15,7 @@ static struct wake wake;
 static sem_t woken;
 static unsigned wakes;
 /* Block the sender right after its write has woken the loop. */
-static _Thread_local bool loses_processor;
+static thread_local bool loses_processor;
 static bool loop_went_on; /* The loop must continue regardless. */
 
 ssize_t write(int fd, const void *data, size_t size)

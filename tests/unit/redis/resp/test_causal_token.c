@@ -9,8 +9,8 @@
 
 #include <string.h>
 
-static const uint8_t CLUSTER[16] = "cluster-id-16-b.";
-static const uint8_t SECRET[16] = "context-key-16-b";
+static const uint8_t CLUSTER[] = "cluster-id-16-b.";
+static const uint8_t SECRET[] = "context-key-16-b";
 
 struct fixture {
     struct arena arena;
@@ -219,7 +219,7 @@ END_TEST
 
 TEST(a_wrong_key_cluster_or_secret_has_its_own_error)
 {
-    static const uint8_t OTHER[16] = "another-id-16-b.";
+    static const uint8_t OTHER[] = "another-id-16-b.";
     struct fixture fixture;
     struct seen_dot dots[3];
     uint32_t count = 0;
