@@ -350,10 +350,12 @@ static bool awaits_suspects(const struct env *env, const struct txn_job *job)
 
 /* Finish a job that waits no longer. If a missing quorum has held up a pipeline, the job first runs
  * once more, so that only the programs which need that quorum fail. So does a script, which may
- * have used that quorum only to store its code. */
+ * have used that quorum only to store its code. The job of a peer returns to its origin instead,
+ * which may have the quorum. */
 static void stop_waiting(struct txn_scheduler *scheduler, struct txn_job *job, bool contended)
 {
-    bool may_need_less = job->has_script || (job->stream != 0 && job->programs_count > 1);
+    bool may_need_less = job->origin.member == QUORUM_MEMBER_NONE &&
+                         (job->has_script || (job->stream != 0 && job->programs_count > 1));
 
     if (may_need_less && !job->skips_missing && has_only_outcome(job, OUTCOME_NO_QUORUM) &&
         job->deadline_ns > scheduler->env->now.ns && !MUTANT(key_fails_its_pipeline)) {
