@@ -191,13 +191,13 @@ static bool awaits_spare_grants(struct range_watch *watch)
             watch->late_ns = MAX(watch->late_ns, env->now.ns + member_patience_ns(env, member));
         }
     }
-    pending_wake_at(env, &watch->pending, watch->late_ns);
+    pending_wake_at(env, &watch->pending, MIN(watch->late_ns, watch->renew_ns));
     return env->now.ns < watch->late_ns;
 }
 
 /* A member can become a replica during the flush, so all live members are asked for the lock. Only
- * those that store nothing but other partitions are spared, because the lock stops all their
- * transactions in these databases. */
+ * routers and those that store nothing but other partitions are spared, because the lock stops all
+ * their transactions in these databases. */
 static void ask_for_lock(struct range_watch *watch)
 {
     enum { STORES_COVERED = 1, STORES_OTHER = 2 };
@@ -212,7 +212,8 @@ static void ask_for_lock(struct range_watch *watch)
         }
     }
     for (uint16_t member = 0; member < env->options.members_count; member++) {
-        if (member_is_live(env, member) && stores[member] != STORES_OTHER) {
+        if (member_is_live(env, member) && !env->members[member].is_router &&
+            stores[member] != STORES_OTHER) {
             open_at(watch, member, IS_AWAITED);
         }
     }
