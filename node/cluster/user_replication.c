@@ -552,30 +552,42 @@ static uint32_t stale_max_ms(const struct user_replication *sync)
     return limit_ms == OPTIONS_USERS_STALE_AUTO ? STALE_AUTO_MS : limit_ms;
 }
 
-/* Return true, and advance confirmed_ns, if half of the members confirm this node's catalog. One
- * that has not answered for long is left out, because it would hold that time back. */
-static bool renew(struct user_replication *sync)
+/* Return whether half of the members have answered within `window_ms`, and set `*oldest_ns` to the
+ * time of the oldest such answer. */
+static bool half_have_answered(const struct user_replication *sync, uint64_t window_ms,
+                               uint64_t *oldest_ns)
 {
-    uint64_t oldest_ns = sync->env->now.ns;
     struct member_set heard = {0};
 
+    *oldest_ns = sync->env->now.ns;
     for (uint16_t i = 0; i < sync->members->count; i++) {
         if (!link_is_up(sync->links, i) || !is_intact(sync, i)) {
             continue;
         }
         uint64_t at_ns = i == sync->members->self ? sync->env->now.ns : heard_ns(sync, i);
-        if (node_env_since_ms(sync->env, at_ns) <= QUIET_DETECTION_MS) {
+        if (node_env_since_ms(sync->env, at_ns) <= window_ms) {
             member_set_add(&heard, i);
-            oldest_ns = MIN(oldest_ns, at_ns);
+            *oldest_ns = MIN(*oldest_ns, at_ns);
         }
     }
     struct weight weight = weigh_members(sync, &heard);
+    return 2 * weight.some >= weight.all;
+}
+
+/* Return true, and advance confirmed_ns, if half of the members confirm this node's catalog. An old
+ * answer holds that time back, so it counts only if the recent ones are too few. */
+static bool renew(struct user_replication *sync)
+{
+    uint64_t oldest_ns;
+    bool has_half = half_have_answered(sync, QUIET_DETECTION_MS, &oldest_ns) ||
+                    half_have_answered(sync, stale_max_ms(sync), &oldest_ns);
+
     /* A node that gets a stream of changes through others is always behind. Once it has the version
      * that was the newest at some time, its users are confirmed as of that time. */
     if (sync->version >= sync->awaited_version) {
         sync->confirmed_ns = MAX(sync->confirmed_ns, sync->awaited_ns);
     }
-    if (2 * weight.some < weight.all) {
+    if (!has_half) {
         return false;
     }
     if (!is_behind(sync)) {
