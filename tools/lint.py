@@ -19,6 +19,13 @@ C_CHECKS = (
     "bugprone-*",
     # It reports any two neighbouring parameters of one type. The style guide has the call site label them instead.
     "-bugprone-easily-swappable-parameters",
+    # These report conversions from and to `void *`, which C makes implicitly, and CONTAINER_OF.
+    "-bugprone-casting-through-void",
+    "-bugprone-multi-level-implicit-pointer-conversion",
+    # The index of a member has 16 bits, and their count is an `unsigned` that never exceeds that.
+    "-bugprone-too-small-loop-variable",
+    # These want fields sorted by size, and take a length that comes from a file for unchecked even after a check.
+    "-clang-analyzer-optin.*",
     # It asks for the functions of C11's Annex K in place of memcpy and snprintf, and glibc has none of them.
     "-clang-analyzer-security.insecureAPI.DeprecatedOrUnsafeBufferHandling",
 )
@@ -44,7 +51,9 @@ def linters(build: str) -> dict[tuple[str, ...], list[str]]:
             f"-p={build}",
             f"--checks={','.join(C_CHECKS)}",
             "--warnings-as-errors=*",
+            "--header-filter=",  # A header is linted as a file of its own, unless it is exempt.
             "--extra-arg=-w",  # The compiler's warnings are the business of the build.
+            "--removed-arg=-fzero-init-padding-bits=all",  # Only GCC has this option.
         ],
         (".sh",): ["shellcheck"],
         (".js", ".mjs"): ["npx", "--yes", "eslint@10", "--no-config-lookup", *(f"--rule={r}: error" for r in JS_RULES)],

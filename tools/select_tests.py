@@ -48,7 +48,7 @@ def read_tests(directory):
     """Return {test: the words of its command and properties}. `ctest --show-only` omits the commands that are not built."""
     tests = {}
     text = (directory / "CTestTestfile.cmake").read_text()
-    for name, rest in re.findall(r"^(?:add_test|set_tests_properties)\(\[=\[(.*?)\]=\](.*)", text, re.M):
+    for name, rest in re.findall(r'^(?:add_test|set_tests_properties)\("(.*?)"(.*)', text, re.M):
         words = re.findall(r'[^";]+', rest.split("_BACKTRACE_TRIPLES")[0])
         tests.setdefault(name, []).extend(word for word in words if word.strip())
     for name in re.findall(r'^subdirs\("(.*)"\)', text, re.M):

@@ -169,8 +169,10 @@ void mixed_send(struct sim *sim, struct sim_client *client, unsigned key)
     }
     static_assert(SHORT_TTL_MS == 600, "the number is also in the text");
     add_text(&words, op.has_ttl || op.kind == MIXED_SHORTEN ? "PX 600" : "");
-    if (is_causal && !percent(&sim->prng, sim->swarm.context_none_percent) &&
-        (op.source = pick_source(sim, key)) != 0) {
+    if (is_causal && !percent(&sim->prng, sim->swarm.context_none_percent)) {
+        op.source = pick_source(sim, key);
+    }
+    if (op.source != 0) {
         add_text(&words, "CONTEXT");
         add(&words, sim->workload.mixed.ops[op.source - 1].context);
     }

@@ -137,7 +137,8 @@ TEST(a_store_that_another_process_uses_has_no_loss)
     pid_t child = fork();
     if (child == 0) {
         close(done[1]);
-        _exit(lockf(open(path, O_RDWR), F_TLOCK, 0) != 0 || write(locked[1], "", 1) != 1 ||
+        int file = open(path, O_RDWR);
+        _exit(file < 0 || lockf(file, F_TLOCK, 0) != 0 || write(locked[1], "", 1) != 1 ||
               read(done[0], &byte, 1) != 0);
     }
     close(locked[1]);
