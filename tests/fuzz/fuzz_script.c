@@ -4,6 +4,7 @@
  * separates the format from the data. Each mode is a Lua function that returns whether the library
  * accepted the input, and that raises an error if a property does not hold. */
 #include "redis/script/sandbox.h"
+#include "redis/script/scripts.h"
 #include "redis/script/vm.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -43,7 +44,7 @@ static const char *const MODES[] = {
 
 static int check_input(lua_State *lua)
 {
-    struct bytes input = *(const struct bytes *)vm_context(lua);
+    struct bytes input = script_run_of(lua)->argv[0];
     unsigned mode = fuzz_mode(&input, ARRAY_COUNT(MODES));
     size_t head = input.size > 0 ? strnlen((const char *)input.data, input.size) : 0;
 
@@ -62,12 +63,13 @@ static int check_input(lua_State *lua)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes input = {data, MIN(size, INPUT_SIZE_MAX)};
+    struct script_run run = {.argv = &input, .argc = 1};
     struct vm *vm = vm_new((struct vm_io){0});
     enum vm_status status;
 
     vm_start(vm,
              &(struct vm_task){
-                 .main = check_input, .context = &input, .time_max_ms = 4, .memory_max = 1 << 20});
+                 .main = check_input, .context = &run, .time_max_ms = 4, .memory_max = 1 << 20});
     while ((status = vm_resume(vm, VM_SLICE_NS)) == VM_PREEMPTED) {
     }
     ASSERT(status != VM_FAILED);
