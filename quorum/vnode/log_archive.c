@@ -468,7 +468,7 @@ void log_archive_add(struct vnodes *vnodes, uint16_t index)
 /* Which of the other replicas lack some dots of a range. */
 enum demand {
     DEMAND_NONE,
-    DEMAND_FUTILE, /* Only replicas that are down, and need a transfer for a lost run anyway. */
+    DEMAND_FUTILE, /* Only replicas that this log cannot serve anyway, such as after a lost run. */
     DEMAND_NEEDED,
 };
 
@@ -480,19 +480,21 @@ static enum demand demand_for(const struct vnodes *vnodes, uint16_t index,
     const struct dotset *lost = &vnodes->archive.partitions[index]->lost, none = {0};
     enum demand demand = DEMAND_NONE;
 
-    if (list->self >= 0) {
-        for (int i = 0; i < list->count; i++) {
-            const struct dotset *report = vnode->report_valid[i] ? &vnode->reports[i] : &none;
-            if (i == list->self || !lacks_some(vnode, report, ranges) ||
-                (!vnode->report_valid[i] && MUTANT(archive_deleted_early))) {
-                continue;
-            }
-            if (!vnode->report_valid[i] || member_is_live(vnodes->env, list->members[i]) ||
-                !lacks_some(vnode, report, lost)) {
-                return DEMAND_NEEDED;
-            }
-            demand = DEMAND_FUTILE;
+    /* A vnode that is leaving gets no reports, and may become a replica again with its data. */
+    if (list->self < 0) {
+        return lacks_some(vnode, &none, ranges) ? DEMAND_FUTILE : DEMAND_NONE;
+    }
+    for (int i = 0; i < list->count; i++) {
+        const struct dotset *report = vnode->report_valid[i] ? &vnode->reports[i] : &none;
+        if (i == list->self || !lacks_some(vnode, report, ranges) ||
+            (!vnode->report_valid[i] && MUTANT(archive_deleted_early))) {
+            continue;
         }
+        if (!vnode->report_valid[i] || member_is_live(vnodes->env, list->members[i]) ||
+            !lacks_some(vnode, report, lost)) {
+            return DEMAND_NEEDED;
+        }
+        demand = DEMAND_FUTILE;
     }
     return demand;
 }
