@@ -923,6 +923,7 @@ static void on_member(struct pending_request *pending, struct member_change chan
         send_outcome(decision, change.member);
     } else if (decision->phase == ASKING ? change.member == decision->header.id.coordinator
                                          : decision->phase != SPREADING && is_now_live) {
+        decision->rounds_count = 0; /* The earlier rounds may have lacked this member, not time. */
         /* Several members may be returning, so the round does not begin at once. */
         uint64_t at_ns = decision->all->env->now.ns +
                          prng_below(&decision->all->env->prng, BACKOFF_MS * NS_PER_MS);
