@@ -120,10 +120,43 @@ static bool has_expiring_key(const struct sim *sim, const struct command *comman
     return expires;
 }
 
+/* Return whether the unanswered commands of `client`, which can share a commit, have both `key` and
+ * a key that expires. */
+static bool ties_to_expiring_key(const struct sim *sim, const struct sim_client *client,
+                                 unsigned key)
+{
+    bool has_key = false, expires = false;
+
+    for (unsigned i = 0; i < client->count; i++) {
+        const struct command *command = &client->commands[(client->first + i) % COMMANDS_MAX];
+        expires |= has_expiring_key(sim, command);
+        for (unsigned j = 0; has_plain_keys(command) && j < command->keys_count; j++) {
+            has_key |= command->keys[j] == key;
+        }
+    }
+    return has_key && expires;
+}
+
+/* Return whether the command has a key that expires, or one that another client ties to such a key.
+ */
+static bool meets_expiring_key(const struct sim *sim, const struct anomaly *anomaly)
+{
+    const struct command *command = anomaly->command;
+    bool meets = has_expiring_key(sim, command);
+
+    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
+        for (unsigned j = 0; j < CLIENTS_MAX; j++) {
+            const struct sim_client *other = &sim->clients.items[j];
+            meets |= other != anomaly->client && ties_to_expiring_key(sim, other, command->keys[i]);
+        }
+    }
+    return meets;
+}
+
 static bool is_timeout_of_expiring_key(const struct sim *sim, const struct anomaly *anomaly)
 {
     const struct command *command = anomaly->command;
-    bool expires = has_expiring_key(sim, command);
+    bool expires = meets_expiring_key(sim, anomaly);
 
     for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
         expires |= sim->excuses->disputed_ns[command->keys[i]] > command->sent_ns;
@@ -766,14 +799,14 @@ static void dispute_keys(struct sim *sim, const struct command *command, uint64_
     }
 }
 
-/* A command that has only waited extends the excuse to no others, or a stuck lock could renew it.
- */
+/* A command that has only waited for an earlier refusal extends the excuse to no others, or a stuck
+ * lock could renew it. */
 void excuses_on_refusal(struct sim *sim, const struct anomaly *anomaly)
 {
     const struct command *command = anomaly->command;
 
     observe_all(sim);
-    if (!has_expiring_key(sim, command) ||
+    if (!meets_expiring_key(sim, anomaly) ||
         find_cause(sim, EXCUSE_EXPIRY_DISPUTED, anomaly) == NULL) {
         return;
     }
