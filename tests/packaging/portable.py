@@ -26,7 +26,7 @@ from tests.packaging.architectures import ENDLESS, all_types_move, mixed_cluster
 from tests.support.cases import main, run_cases
 from tests.support.certificates import Authority
 from tools.conda import GLIBC, PLATFORMS, environment
-from tools.portable import LIBRARIES, OF_GLIBC, TRIPLETS, elf_files, later_glibc_versions
+from tools.portable import LIBRARIES, OF_GLIBC, TRIPLETS, elf_files, from_debian, later_glibc_versions
 
 NOBODY = 65534
 HOST = "store.example"
@@ -227,7 +227,7 @@ class Programs:
 
 
 def check_of_symbol_versions_refuses_the_libraries_of_debian(programs):
-    library = pathlib.Path("/usr/lib", TRIPLETS[programs.architecture], "libstdc++.so.6")
+    library, _ = from_debian(f"/usr/lib/{TRIPLETS[programs.architecture]}/libstdc++.so.6.*")
     check("GLIBC_2.36" in later_glibc_versions(library), f"{library} needs arc4random")
 
 

@@ -51,7 +51,10 @@ def built(revision):
         source.mkdir(parents=True, exist_ok=True)
         archive = subprocess.run(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE, check=True).stdout
         subprocess.run(["tar", "-x"], input=archive, cwd=source, check=True)
-        run(["cmake", "--preset", "release"], 300, cwd=source)
+        # The releases in C11 were built by Debian's compiler, and rely on how it initializes unions.
+        is_c11 = "set(CMAKE_C_STANDARD 11)" in (source / "CMakeLists.txt").read_text()
+        compilers = ["-DCMAKE_C_COMPILER=/usr/bin/gcc", "-DCMAKE_CXX_COMPILER=/usr/bin/g++"] if is_c11 else []
+        run(["cmake", "--preset", "release", *compilers], 300, cwd=source)
         subprocess.run(["cmake", "--build", "--preset", "release", "--target", "ringfort"], cwd=source, check=True)
         (source / "build/release/ringfort").rename(program)  # An interrupted link can leave a part of that file.
     return source, program
