@@ -688,6 +688,11 @@ void user_replication_on_frame(struct user_replication *sync, struct connection 
     const struct control_users *users = &control->users;
 
     ASSERT(control->type == WIRE_USERS);
+    if (!sync->is_confirmed) {
+        /* A node that has just begun to serve was up to date until this frame, even if no tick or
+         * client has asked since. */
+        (void)user_replication_state(sync);
+    }
     if (!adopt(sync, users->catalog)) {
         link_close_malformed(sync->links, connection, control->type);
         return;
