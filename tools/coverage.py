@@ -103,7 +103,13 @@ def run_gcovr(build):
     outputs = ["--json", report / "coverage.json", "--html-details", report / "index.html"]
     # Syntax highlighting would take most of the time. Without markers, no comment can hide a line.
     options = ["--no-html-details-syntax-highlighting", "--no-markers", "--html-title", "Ringfort"]
-    subprocess.run(["gcovr", "--root", ROOT, *options, *outputs, build / "CMakeFiles"], cwd=ROOT, check=True)
+    # Debian's gcovr does not know how gcov marks a fall-through branch that never ran, and warns at length. Only lines and
+    # functions are judged here.
+    options.append("--gcov-ignore-parse-errors")
+    with open(report / "gcovr.log", "w", encoding="utf-8") as log:
+        command = ["gcovr", "--root", ROOT, *options, *outputs, build / "CMakeFiles"]
+        if subprocess.call(command, cwd=ROOT, stderr=log) != 0:
+            sys.exit(f"gcovr has failed: see {log.name}")
     return json.loads((report / "coverage.json").read_text())["files"]
 
 

@@ -183,13 +183,15 @@ def read_symbols(build, sources):
         if len(columns) != 7:
             continue
         output, name = columns[0].rsplit(":", 1)
+        if name.startswith("$"):
+            continue  # It marks code or data on Arm.
         kind, section, own = columns[2], columns[6], symbols[objects[output]]
         if kind in "Uw":
             own.used.add(name.split("@")[0])
         elif kind.isupper():
             own.defined.add(name)
         is_writable = re.match(r"\.data(?!\.rel\.ro)|\.bss|\*COM\*", section)
-        if is_writable and not re.match(r"[.$]|__odr_asan|_ZL|__asan", name):  # $d marks data on Arm.
+        if is_writable and not re.match(r"[.]|__odr_asan|_ZL|__asan", name):
             own.variables.add(re.sub(r"\.\d+$", "", name))
     return symbols
 

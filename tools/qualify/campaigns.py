@@ -40,7 +40,7 @@ THREADED_TESTS = (
     "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced"
 )
 TOTALS = r"^[1-9]\d* passed, .*failed$"
-CTEST_TOTALS = r"\d+ tests failed out of [1-9]\d*$"
+CTEST_TOTALS = r"\d+% tests passed.* out of [1-9]\d*$"
 CTEST_FAILURE = r"^\s+\d+ - \w+ \(.*"
 NOT_PASSED = r"^  NOT PASSED: .*"
 APPS_TOTALS = r"^[1-9]\d* passed, \d+ failed, 0 skipped$"

@@ -535,7 +535,9 @@ sys.exit(qualify.main([], root, [{step!r}]))"""
         self.assertEqual(busy.call_count, 6)
 
     def test_a_real_step_fails_if_it_has_tested_nothing(self):
-        totals = "{0} passed, 0 failed\n{0} passed, 0 failed, 0 skipped\n0 tests failed out of {0}\nkilled {0} of {0}\n"
+        totals = (
+            "{0} passed, 0 failed\n{0} passed, 0 failed, 0 skipped\n100% tests passed out of {0}\nkilled {0} of {0}\n"
+        )
         totals += "95.0% of {0} lines ran; 0 functions never ran\n"
         for step in STEPS:
             for output in [] if step.name.startswith("build/") else ["", totals.format(0)]:
