@@ -598,16 +598,14 @@ bool vnodes_lost_data(const struct vnodes *vnodes)
     return vnodes->lost_data_count > 0;
 }
 
-static uint32_t ready_replicas(const struct vnodes *vnodes, uint16_t partition, bool with_suspects)
+static uint32_t ready_replicas(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct env *env = vnodes->env;
-    const struct replica_list *list = &env->replicas[partition];
+    const struct replica_list *list = &vnodes->env->replicas[partition];
     uint32_t mask = 0;
 
     ASSERT(list->count > 0);
     for (unsigned i = 0; i < list->count; i++) {
-        if (replica_is_ready(vnodes, partition, i) ||
-            (with_suspects && env->members[list->members[i]].silent)) {
+        if (replica_is_ready(vnodes, partition, i)) {
             mask_add(&mask, i);
         }
     }
@@ -619,19 +617,13 @@ static struct tally default_quorum(const struct env *env, uint16_t partition)
     return tally_of_r_and_w(&env->replicas[partition], &env->replica_sets[partition]);
 }
 
-static bool has_quorum(const struct vnodes *vnodes, uint16_t partition, bool with_suspects)
-{
-    return tally_is_met(default_quorum(vnodes->env, partition),
-                        ready_replicas(vnodes, partition, with_suspects));
-}
-
 bool vnode_has_regional_quorum(const struct vnodes *vnodes, uint16_t partition)
 {
     const struct env *env = vnodes->env;
 
     return tally_is_met(
         tally_in_region(default_quorum(env, partition), env->replicas[partition].local, 0),
-        ready_replicas(vnodes, partition, false /* with_suspects */));
+        ready_replicas(vnodes, partition));
 }
 
 bool vnode_is_served(const struct vnodes *vnodes, uint16_t partition)
@@ -643,7 +635,7 @@ bool vnode_is_served(const struct vnodes *vnodes, uint16_t partition)
 
 unsigned vnode_ready_count(const struct vnodes *vnodes, uint16_t partition)
 {
-    return replica_count(ready_replicas(vnodes, partition, false /* with_suspects */));
+    return replica_count(ready_replicas(vnodes, partition));
 }
 
 bool vnode_has_all_replicas(const struct vnodes *vnodes, uint16_t partition)
@@ -658,12 +650,7 @@ bool vnode_has_all_replicas(const struct vnodes *vnodes, uint16_t partition)
 
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition)
 {
-    return has_quorum(vnodes, partition, false /* with_suspects */);
-}
-
-bool vnode_may_have_quorum(const struct vnodes *vnodes, uint16_t partition)
-{
-    return has_quorum(vnodes, partition, true /* with_suspects */);
+    return tally_is_met(default_quorum(vnodes->env, partition), ready_replicas(vnodes, partition));
 }
 
 bool vnode_has_space(const struct vnodes *vnodes, uint16_t partition, enum disk_space fullest)
@@ -678,8 +665,7 @@ bool vnode_has_space(const struct vnodes *vnodes, uint16_t partition, enum disk_
         }
     }
     return replica_count(roomy) == list->count ||
-           tally_is_met(default_quorum(env, partition),
-                        roomy & ready_replicas(vnodes, partition, false /* with_suspects */));
+           tally_is_met(default_quorum(env, partition), roomy & ready_replicas(vnodes, partition));
 }
 
 void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,

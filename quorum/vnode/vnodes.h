@@ -187,8 +187,6 @@ bool vnode_has_regional_quorum(const struct vnodes *vnodes, uint16_t partition);
 bool vnode_is_served(const struct vnodes *vnodes, uint16_t partition);
 /* Return the number of a partition's live replicas that count in quorums. */
 unsigned vnode_ready_count(const struct vnodes *vnodes, uint16_t partition);
-/* As vnode_has_quorum, but suspect replicas count too. */
-bool vnode_may_have_quorum(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if no replica has a disk that is fuller than `fullest`, or if the ready replicas form
  * a quorum without those that have. */
 bool vnode_has_space(const struct vnodes *vnodes, uint16_t partition, enum disk_space fullest);
