@@ -121,7 +121,8 @@ struct txn_decision {
     uint64_t asked_ns;        /* ASKING: when that question was sent. */
     uint64_t reported_ns;     /* VOTING: the beginning, or the last txn_decision_report_progress. */
     uint64_t busy_until_ns;   /* VOTING: until then, the attempt may delay this node's probes. */
-    uint32_t rounds_count;
+    uint32_t rounds_count;    /* Since a member last returned. */
+    uint32_t relays_count;    /* The rounds that have looked for a relay. */
     struct recovery *recovery; /* NULL until the first INQUIRE. */
     /* SPREADING: the coordinator is not among the asked voters, and has yet to confirm the
      * outcome. */
@@ -732,7 +733,7 @@ static void inquire(struct txn_decision *decision)
     env->stats.txn_recoveries += decision->recovery == NULL;
     const uint8_t *is_asked = plan_round(decision);
     if (!reaches_quorums(decision, env->options.self)) {
-        decision->recovery->relay = relay_choose(env, decision->rounds_count);
+        decision->recovery->relay = relay_choose(env, decision->relays_count++);
     }
     decision->is_sending = true;
     for (uint16_t member = 0; member < env->options.members_count; member++) {
