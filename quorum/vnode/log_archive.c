@@ -261,7 +261,6 @@ static void run_drop(struct vnodes *vnodes, struct partition_archive *archive, b
     ASSERT(archive->runs_count > 0);
     if (is_lost) {
         ranges_join(&archive->lost, &run->ranges);
-        vnodes->env->stats.log_truncated += run->entries;
     }
     archive->first = run->end;
     archive->bytes -= run->bytes;
@@ -532,6 +531,9 @@ uint32_t log_archive_collect(struct vnodes *vnodes, uint16_t index, uint32_t blo
     while (archive->runs_count > 0 &&
            !is_held(&vnodes->partitions[index], &archive->runs[0].ranges) &&
            (demand = demand_for(vnodes, index, &archive->runs[0].ranges)) != DEMAND_NEEDED) {
+        if (demand == DEMAND_FUTILE && vnodes->env->replicas[index].self >= 0) {
+            vnodes->env->stats.log_truncated += archive->runs[0].entries;
+        }
         run_drop(vnodes, archive, demand == DEMAND_FUTILE);
     }
     if (archive->lost.count > 0 && demand_for(vnodes, index, &archive->lost) == DEMAND_NONE) {
@@ -568,6 +570,7 @@ void log_archive_trim(struct vnodes *vnodes)
             }
         }
         ASSERT(largest != NULL);
+        vnodes->env->stats.log_truncated += largest->runs[0].entries;
         run_drop(vnodes, largest, true /* is_lost */);
     }
 }
