@@ -813,7 +813,9 @@ void excuses_on_refusal(struct sim *sim, const struct anomaly *anomaly)
     if (anomaly->client != NULL) {
         sim->excuses->client_disputed_ns[anomaly->client->index] = sim->now_ns;
     }
-    dispute_keys(sim, command, sim->now_ns);
+    if (has_expiring_key(sim, command)) {
+        dispute_keys(sim, command, sim->now_ns);
+    }
 }
 
 void excuses_on_abandoned(struct sim *sim, const struct command *command)
