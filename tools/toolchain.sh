@@ -15,7 +15,12 @@ cmake=cmake=4.4
 if [ -f installed ] && [ "$(cat installed)" = "$gcc $cmake" ]; then
     exit 0
 fi
+if [ ! -f installed ] && [ -n "$(ls -A)" ]; then
+    echo "$PWD has other files. Name a new or empty directory" >&2
+    exit 1
+fi
 command -v micromamba >/dev/null || { echo "micromamba must be on the PATH, to fetch GCC and CMake" >&2; exit 1; }
+: >installed # It marks the directory as ours, even if the download is interrupted.
 rm -rf gcc cmake commands
 # In one prefix, the compiler would find the libraries that CMake brings along.
 micromamba create -y -q -p "$PWD/gcc" -c conda-forge "$gcc" >&2
