@@ -5,6 +5,14 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "node/peer/wire.h"
+
+static const char *const FRAME_NAMES[UINT8_MAX + 1] = {
+#define MESSAGE_OF(number, NAME, ...) [number] = #NAME,
+#include "quorum/record/message_table.h"
+#define CONTROL_OF(number, NAME, ...) [number] = #NAME,
+#include "node/peer/control_table.h"
+};
 
 static const char *const EVENT_NAMES[] = {
     [EVENT_START] = "start",
@@ -341,6 +349,21 @@ void trace_effects(struct sim_trace *trace, uint64_t at_ns, unsigned node,
         }
     }
     trace_mix(trace, effects->count, effects->deadline_ns);
+}
+
+void trace_frames(struct sim_trace *trace, uint64_t at_ns, unsigned from, unsigned to,
+                  struct bytes bytes)
+{
+    struct frame frame;
+    size_t used = 0;
+
+    while (wire_next(bytes, bytes.size, &frame, &used) == OK) {
+        const char *name = FRAME_NAMES[frame.type];
+        trace_line(trace, at_ns, "n%u    > n%u: %s request %" PRIu64 " partition %u, %zu bytes",
+                   from + 1, to + 1, name != NULL ? name : "unknown", frame.request,
+                   frame.partition, frame.body.size);
+        bytes = (struct bytes){bytes.data + used, bytes.size - used};
+    }
 }
 
 void trace_print(const struct sim_trace *trace, FILE *out, unsigned count)

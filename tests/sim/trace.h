@@ -30,6 +30,9 @@ void trace_event(struct sim_trace *trace, uint64_t at_ns, unsigned node, const s
 /* Add the effects of one step to the hash, and to the lines if tracing is on. */
 void trace_effects(struct sim_trace *trace, uint64_t at_ns, unsigned node,
                    const struct effects *effects);
+/* Add a line for each whole frame that the node `from` sends to `to`. */
+void trace_frames(struct sim_trace *trace, uint64_t at_ns, unsigned from, unsigned to,
+                  struct bytes bytes);
 /* Add two numbers to the hash, for events outside the nodes. */
 void trace_mix(struct sim_trace *trace, uint64_t a, uint64_t b);
 /* Add a formatted line if tracing is on. The hash does not change. */
