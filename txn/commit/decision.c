@@ -780,15 +780,15 @@ static void ask_or_inquire(struct txn_decision *decision)
     wake_in(decision, MAX(answer_time_ns(decision, coordinator), delay_ns));
 }
 
-/* Pause before the next round. If a live node has a higher ballot, the pause is long enough for
- * that node to finish a round. A random time is always added, so that several nodes do not begin
- * together. */
+/* Pause before the next round. If a responsive node has a higher ballot, the pause is long enough
+ * for that node to finish a round. One that can only send raises its ballot too, but finishes none.
+ * A random time is always added, so that several nodes do not begin together. */
 static void back_off(struct txn_decision *decision)
 {
     struct env *env = decision->all->env;
     uint16_t rival = (uint16_t)decision->highest_ballot;
     bool yields = decision->highest_ballot > decision->ballot && rival != env->options.self &&
-                  is_live(env, rival);
+                  is_live(env, rival) && !snitch_is_unresponsive(env, rival);
     uint64_t most_ns = patience_ns(decision) / PATIENCE_MIN_MS * BACKOFF_MS;
 
     enter(decision, PAUSED, 0);
