@@ -325,9 +325,12 @@ static uint64_t command_ready_ns(const struct clients *clients, const struct acc
     struct inflight_load load = inflight_load(clients, is_regional);
     uint32_t window = clients->admission->window;
     uint32_t limit = window + admission_stalled_count(clients);
+    uint32_t link_waits = inflight_link_waits(clients, is_regional);
 
-    /* The operations that wait for a link hold back only large requests, which would join them. */
-    load.running -= inflight_link_waits(clients, is_regional);
+    /* An operation that waits for a link gives up its place, and keeps only the weight of its
+     * bytes. If small requests alone could take that place, a large one would never find room. */
+    load.running -= link_waits;
+    load.weight -= link_waits;
     bool has_room = (is_large ? load.weight : load.running) < limit ||
                     has_own_room(clients, account, is_regional);
     if (!account_has_rivals(clients, account)) {

@@ -2,14 +2,24 @@
  *
  * Five nodes in three zones have default options and syncs of 10 ms. Each has a producer and a
  * worker of one queue, whose keys are in different partitions. A link between two zones is cut.
- * The other node in the zone of one end fails, so that end lacks some quorums. */
+ * The other node in the zone of one end fails, so that end lacks some quorums. Or a burst of
+ * pipelines fills the window of admission control, while further clients write large values. */
 #include "base/prng.h"
 #include "base/time_units.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/unit.h"
 
-enum { NODES_COUNT = 5, CLIENTS_COUNT = 2 * NODES_COUNT, WAIT_MAX_MS = 2000 };
+enum {
+    NODES_COUNT = 5,
+    CLIENTS_COUNT = 2 * NODES_COUNT,
+    WAIT_MAX_MS = 2000,
+    BURST_CLIENTS_COUNT = 8 * NODES_COUNT, /* The first one of each node writes large values. */
+    BURST_WINDOW = 32,
+    BURST_KEYS_COUNT = 1000,
+    PIPELINE_LENGTH = 16,
+    LARGE_SIZE = 10000,
+};
 
 enum role { CUT_END, VICTIM, FAR_END, FAR_NEIGHBOUR, BYSTANDER };
 
@@ -22,12 +32,19 @@ struct queue_client {
     bool has_job;
 };
 
+struct burst_client {
+    uint64_t id;
+    uint64_t sent_ns;
+    size_t awaited_size; /* Of the replies, which are all +OK. */
+};
+
 struct world {
     struct cluster cluster;
     struct prng prng;
     unsigned hosts[NODES_COUNT]; /* By role. */
     struct queue_client clients[CLIENTS_COUNT];
-    bool is_cut, has_failed_node;
+    struct burst_client burst[BURST_CLIENTS_COUNT];
+    bool has_burst, is_cut, has_failed_node;
 };
 
 static struct route route(struct cluster *cluster, unsigned from, unsigned to)
@@ -49,7 +66,12 @@ static bool on_effect(struct cluster *cluster, unsigned index, struct effect *ef
 {
     struct world *world = CONTAINER_OF(cluster, struct world, cluster);
 
-    if (effect->type == EFFECT_CLIENT_SEND) {
+    if (effect->type == EFFECT_CLIENT_SEND && effect->client_send.id > CLIENTS_COUNT) {
+        const struct bytes reply = effect->client_send.bytes;
+        ck_assert_msg(memchr(reply.data, '-', reply.size) == NULL, "n%u: %.*s", index + 1,
+                      (int)reply.size, reply.data);
+        world->burst[effect->client_send.id - CLIENTS_COUNT - 1].awaited_size -= reply.size;
+    } else if (effect->type == EFFECT_CLIENT_SEND) {
         struct queue_client *client = &world->clients[effect->client_send.id - 1];
         const struct bytes reply = effect->client_send.bytes;
         ck_assert_msg(reply.data[0] != '-' || !must_be_served(world, client), "n%u: %.*s",
@@ -84,6 +106,48 @@ static void send_next(struct world *world, struct queue_client *client)
     cluster_send(&world->cluster, client->host, client->id, bytes_of(line));
 }
 
+static void run_burst_client(struct world *world, unsigned index)
+{
+    struct cluster *cluster = &world->cluster;
+    struct burst_client *client = &world->burst[index];
+    bool is_large = index < NODES_COUNT;
+    unsigned host = index % NODES_COUNT, count = is_large ? 1 : PIPELINE_LENGTH;
+    char requests[LARGE_SIZE + 64];
+    size_t size = 0;
+
+    if (client->awaited_size > 0) {
+        ck_assert_msg(!is_large || cluster->now_ns - client->sent_ns <= WAIT_MAX_MS * NS_PER_MS,
+                      "n%u: a large write is late", host + 1);
+        return;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        size += (size_t)snprintf(requests + size, sizeof(requests) - size, "SET k%u %0*d\r\n",
+                                 (unsigned)prng_below(&world->prng, BURST_KEYS_COUNT),
+                                 is_large ? LARGE_SIZE : 1, 0);
+    }
+    client->sent_ns = cluster->now_ns;
+    client->awaited_size = count * strlen("+OK\r\n");
+    cluster_send(cluster, host, client->id, bytes_of(requests));
+}
+
+static void start_burst(struct world *world)
+{
+    struct cluster *cluster = &world->cluster;
+
+    for (unsigned i = 0; i < BURST_CLIENTS_COUNT; i++) {
+        world->burst[i].id = cluster_connect(cluster, i % NODES_COUNT, LISTENER_STANDALONE);
+    }
+    /* Virtual nodes are never saturated, so their windows would grow until they held the burst. */
+    for (unsigned i = 0; i < NODES_COUNT; i++) {
+        char line[64];
+        (void)snprintf(line, sizeof(line), "CONFIG SET admitted-requests-max %d\r\n", BURST_WINDOW);
+        world->burst[i].awaited_size = strlen("+OK\r\n");
+        cluster_send(cluster, i, world->burst[i].id, bytes_of(line));
+        ck_assert_uint_eq(world->burst[i].awaited_size, 0);
+    }
+    world->has_burst = true;
+}
+
 static void run_load(struct world *world, unsigned duration_ms)
 {
     struct cluster *cluster = &world->cluster;
@@ -96,6 +160,9 @@ static void run_load(struct world *world, unsigned duration_ms)
             } else if (client->sent_ns == 0 && prng_chance(&world->prng, 20)) {
                 send_next(world, client);
             }
+        }
+        for (unsigned i = 0; i < BURST_CLIENTS_COUNT && world->has_burst; i++) {
+            run_burst_client(world, i);
         }
         cluster_run(cluster, NS_PER_MS);
     }
@@ -171,5 +238,24 @@ TEST(a_busy_queue_answers_beside_a_cut_link_and_a_hung_disk)
     }
 }
 
-UNIT_MAIN(a_busy_queue_answers_beside_a_cut_link_and_a_hung_disk,
+/* Beside the cut, operations are held up. The reports of progress free their places in the
+ * window, and the pipelines are always ready to take them. */
+TEST(large_writes_get_their_turn_in_a_burst_beside_a_cut_link)
+{
+    static const uint64_t SEEDS[] = {3, 10};
+
+    for (size_t i = 0; i < ARRAY_COUNT(SEEDS); i++) {
+        struct world world;
+
+        world_init(&world, SEEDS[i]);
+        start_burst(&world);
+        run_load(&world, 3000);
+        world.is_cut = true;
+        run_load(&world, 5000);
+        cluster_release(&world.cluster);
+    }
+}
+
+UNIT_MAIN(large_writes_get_their_turn_in_a_burst_beside_a_cut_link,
+          a_busy_queue_answers_beside_a_cut_link_and_a_hung_disk,
           a_busy_queue_answers_beside_a_cut_link_and_a_dead_node)

@@ -193,6 +193,36 @@ static struct fake *full_node(void)
     return fake;
 }
 
+/* The small requests that start beside GET a keep the weight above the window. */
+TEST(a_large_request_gets_its_turn_while_operations_wait_for_a_link)
+{
+    struct fake *fake = fake_new(1);
+    char set[9 * 1024];
+
+    fake->options.admitted_requests_max = 2;
+    fake_start(fake);
+    for (uint64_t client = 1; client <= 3; client++) {
+        fake_open(fake, client, LISTENER_STANDALONE);
+    }
+    fake->later = true;
+    fake_send(fake, 1, "GET a\r\n");
+    for (unsigned i = 0; i < 2; i++) {
+        advance(fake, 100);
+        clients_on_transit(fake->clients, fake->now);
+    }
+    fake_send(fake, 2, "GET b\r\nGET c\r\nGET d\r\nGET e\r\nGET f\r\nGET g\r\nGET h\r\nGET i\r\n");
+    snprintf(set, sizeof(set), "SET k %0*d\r\n", 8 * 1024, 0);
+    fake_send(fake, 3, set);
+    ck_assert_uint_eq(fake->pending_count, 3);
+    for (unsigned i = 0; i < 5; i++) {
+        fake_answer(fake, 1);
+    }
+    ck_assert_str_eq(fake_read(fake, 3), "+OK\r\n");
+    fake_answer_all(fake);
+    fake_free(fake);
+}
+END_TEST
+
 static unsigned overload_alerts(struct fake *fake)
 {
     (void)fake_ask(fake, 8, "PING"); /* An event gives the node the time. */
@@ -541,6 +571,7 @@ UNIT_MAIN(one_batch_is_not_refused_for_its_own_wait,
           a_full_window_admits_a_pipeline_in_rows_of_64_requests,
           config_set_narrows_and_widens_the_window,
           large_requests_are_weighted_and_do_not_delay_small_ones,
+          a_large_request_gets_its_turn_while_operations_wait_for_a_link,
           timeouts_halve_the_window_once_per_round,
           fast_results_widen_the_window_only_while_sessions_wait,
           the_wait_is_bounded_and_a_refusal_applies_nothing, large_requests_may_wait_longer,
