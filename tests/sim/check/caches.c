@@ -505,11 +505,6 @@ void caches_begin(struct sim *sim)
     sim_after(sim, &caches->step, 200 * NS_PER_MS);
 }
 
-bool caches_have_flushes(const struct sim *sim)
-{
-    return sim->caches != NULL && sim->caches->has_flushes;
-}
-
 static bool is_busy(const struct sim_caches *caches)
 {
     for (unsigned i = 0; i < CACHES_COUNT; i++) {

@@ -20,8 +20,6 @@ enum { CACHES_FIRST_CLIENT = CLIENTS_MAX };
 void caches_begin(struct sim *sim);
 /* Cancel their events and free their memory. */
 void caches_release(struct sim *sim);
-/* Return true if the clients may send FLUSHDB. */
-bool caches_have_flushes(const struct sim *sim);
 /* Handle the opening of the connection with the client index `index`. */
 void caches_on_open(struct sim *sim, unsigned index);
 /* Handle the bytes that it has received. */

@@ -105,11 +105,6 @@ void convergent_release(struct sim *sim)
     mem_free(sim->convergent);
 }
 
-bool convergent_has_flushes(const struct sim *sim)
-{
-    return sim->convergent != NULL && sim->convergent->has_flushes;
-}
-
 /* -- Commands. */
 
 bool convergent_is_flush(const struct command *command)

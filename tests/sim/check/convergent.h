@@ -18,8 +18,6 @@ void convergent_init(struct sim *sim);
 void convergent_release(struct sim *sim);
 /* Return the name of the key with this index. The checker owns it. */
 const char *convergent_key_name(const struct sim *sim, unsigned index);
-/* Return true if the clients may send FLUSHDB. */
-bool convergent_has_flushes(const struct sim *sim);
 /* Return whether `command` is such a flush. */
 bool convergent_is_flush(const struct command *command);
 /* Send the next command of a connected client, or move it to another node. */

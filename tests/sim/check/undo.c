@@ -8,7 +8,6 @@
 #include "node/wiring.h"
 #include "quorum/record/flush_record.h"
 #include "tests/lib/harnesses/flush_sources.h"
-#include "tests/sim/check/caches.h"
 #include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 
@@ -43,7 +42,7 @@ struct sim_undo {
     unsigned node, database;
     int64_t mono_ppm; /* Of that node. */
     struct write writes[WRITES_MAX];
-    unsigned writes_count, flushes_count;
+    unsigned writes_count;
     struct write *in_flight; /* NULL for SELECT. */
 };
 
@@ -250,14 +249,12 @@ static void check_flushes(struct sim *sim, unsigned first, uint32_t nodes, bool 
 static bool keeps_everything(const struct sim *sim)
 {
     const struct swarm *swarm = &sim->swarm;
-    bool has_other_flushes = swarm->flush_percent + sim->collections.flushes_count > 0 ||
-                             caches_have_flushes(sim) || convergent_has_flushes(sim);
 
     /* Excuse: The undo of a flush must be complete only in runs without faults, leaves, clock skew
      * or many other flushes, and not in the first STARTED_MS. Otherwise the flush may be unlisted,
      * or the undo may report partitions as missing or overtaken. */
-    return !swarm->faults_any && swarm->leavers == 0 && !has_other_flushes &&
-           sim->undo->flushes_count <= KEPT_PER_PARTITION_MAX &&
+    return !swarm->faults_any && swarm->leavers == 0 &&
+           sim->net.flushes_count <= KEPT_PER_PARTITION_MAX &&
            sim->wall_high_ms - sim->wall_low_ms <= (int64_t)sim->options->max_clock_drift_ms;
 }
 
@@ -297,7 +294,6 @@ static void send_write(struct sim *sim)
     if (prng_chance(&undo->prng, FLUSH_ONE_IN)) {
         write->keys = ALL_KEYS;
         write->value = ABSENT;
-        undo->flushes_count++;
         send_line(sim, "FLUSHDB");
     } else if (prng_chance(&undo->prng, 4)) {
         write->value = ABSENT;

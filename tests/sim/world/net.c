@@ -648,6 +648,19 @@ void net_dial(struct sim *sim, unsigned from, uint16_t member, const char *addre
                   delay_draw(&sim->swarm.net, &sim->prng));
 }
 
+static unsigned count_flushes(struct bytes bytes)
+{
+    const struct bytes word = BYTES_LITERAL("FLUSHDB");
+    const uint8_t *at = bytes.data, *end = bytes.data + bytes.size;
+    unsigned count = 0;
+
+    while ((at = memmem(at, (size_t)(end - at), word.data, word.size)) != NULL) {
+        at += word.size;
+        count++;
+    }
+    return count;
+}
+
 void net_send(struct sim *sim, uint64_t id, struct bytes bytes)
 {
     unsigned end = 0;
@@ -673,6 +686,7 @@ void net_send(struct sim *sim, uint64_t id, struct bytes bytes)
     if (conn->streams[end].swallow) {
         return;
     }
+    sim->net.flushes_count += conn->ends[end].is_client ? count_flushes(bytes) : 0;
     buf_put_bytes(&conn->streams[end].bytes, bytes);
     stream_depart(sim, conn, end, bytes.size);
     stream_kick(sim, conn, end);

@@ -28,6 +28,7 @@ struct sim_net {
     uint64_t busy_until_ns[SIM_NODES_MAX][SIM_NODES_MAX]; /* Of thin links. */
     uint64_t slow_until_ns;
     unsigned slow_factor;
+    unsigned flushes_count; /* How often the word FLUSHDB is in what the clients have sent. */
 };
 
 /* Initialise a network without connections. */
