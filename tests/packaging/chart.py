@@ -34,9 +34,10 @@ from tests.packaging.images import Image, build_image
 from tests.packaging.kubelet import SWITCH, ZONE, Kubelet
 from tests.packaging.machines import ROOT
 from tests.packaging.roots import bare_debian
-from tests.upgrade.programs import built
+from tests.upgrade.programs import built, earlier_releases, version_of
 
 CHART = ROOT / "packaging/helm/ringfort"
+PREVIOUS = earlier_releases()[-1]  # The only release that shares a cluster with this one.
 MACHINES = {f"machine-{number}": f"zone-{'abc'[number % 3]}" for number in range(9)}
 WAIT_S = 300
 PATIENT = {"config.request-timeout-ms": 10000}  # All pods and the control plane share one machine.
@@ -418,17 +419,17 @@ def network_policy_admits_only_those_who_need_a_port(release):
 # --- The group `scale`
 
 
-def chart_and_program_of_2_0_are_installed(release):
-    source, program = built("2.0")
-    image = release.kubelet.tagged["2.0.0"] = release.kubelet.image.child(release.kubelet.scratch / "image-2.0.0")
-    image.copy_in(program, "/usr/bin/ringfort")
+def previous_chart_and_program_are_installed(release):
+    source, program = built(PREVIOUS)
+    version = version_of(program)
+    release.kubelet.tagged[version] = image_of_program(program, release.kubelet.scratch / f"image-{version}")
     create_claim(release, "scale")
     release.upgrade(
         {"config.partitions": 32, "backup.location": "/backup/a", "backup.claimName": "scale", "backup.schedule": ""},
-        "--set=image.tag=2.0.0",
+        f"--set=image.tag={version}",
         chart=source / CHART.relative_to(ROOT),
     )
-    check_equal(release.versions(), {"2.0.0"}, "the versions")
+    check_equal(release.versions(), {version}, "the versions")
     release.write(200)
     with release.connect(release.pod(0)) as connection:  # A chain ends when its increments outgrow its full snapshot.
         served(connection, "SET", "large", os.urandom(3_000_000))
@@ -438,33 +439,34 @@ def chart_and_program_of_2_0_are_installed(release):
 @contextlib.contextmanager
 def change_of_version(release):
     """The block must replace the version of all pods, one at a time and under load. The backup must then continue its chain."""
-    pods, versions = list(release.pods().values()), release.versions()
+    pods, versions, level = list(release.pods().values()), release.versions(), release.status()["feature_level"]
     with release.load(), release.one_pod_at_a_time():
         yield
     check(not versions & release.versions(), f"no pod runs {versions} any more")
     check_equal([pod.hook_status for pod in pods], [0, 0, 0], "the exit statuses of the preStop hooks")
-    check_equal(release.status()["feature_level"], 0, "the feature level")
+    check_equal(release.status()["feature_level"], level, "the feature level")
     check("an increment" in (output := release.run_job("backup")), f"the backup continues: {output}")
 
 
-def upgrade_can_reuse_the_values_of_2_0(release):
+def upgrade_can_reuse_the_previous_values(release):
     with change_of_version(release):
         release.upgrade({}, "--reuse-values", "--set=image.tag=newer")
 
 
-def rollback_returns_to_2_0(release):
+def rollback_returns_to_the_previous_release(release):
     with change_of_version(release):
         release.roll_back({})
-    check("is intact" in release.run_job("verify"), "2.0 reads the snapshots of both versions")
+    check("is intact" in release.run_job("verify"), f"{PREVIOUS} reads the snapshots of both versions")
 
 
 def second_upgrade_is_finalized(release):
+    level = release.status()["feature_level"]
     with change_of_version(release):
         release.upgrade({})
     with release.load():
         release.execute("ringfort", "finalize-upgrade")
         check("an increment" in release.run_job("backup"), "the backup continues")
-    check(release.status()["feature_level"] > 0, "the feature level has risen")
+    check(release.status()["feature_level"] > level, "the feature level has risen")
 
 
 def late_rollback_stops_one_pod_until_it_is_undone(release):
@@ -839,9 +841,9 @@ GROUPS = {
         network_policy_admits_only_those_who_need_a_port,
     ],
     "scale": [
-        chart_and_program_of_2_0_are_installed,
-        upgrade_can_reuse_the_values_of_2_0,
-        rollback_returns_to_2_0,
+        previous_chart_and_program_are_installed,
+        upgrade_can_reuse_the_previous_values,
+        rollback_returns_to_the_previous_release,
         second_upgrade_is_finalized,
         late_rollback_stops_one_pod_until_it_is_undone,
         backup_user_can_do_nothing_else,
@@ -894,13 +896,18 @@ def run_group(kubelet, group, passed):
         print(f"ok {claim.__name__} ({time.monotonic() - begin:.1f} s)", flush=True)
 
 
-def make_image(program, bare, scratch):
-    """A package gives the image of the Dockerfile. A bare program is added to this machine's files, which have its libraries."""
-    if program.suffix == ".deb":
-        return build_image(scratch / "image", bare_debian(bare), program)
-    image = Image(scratch / "image", [pathlib.Path("/")], {"User": "10001:10001", "Entrypoint": ["ringfort"]})
+def image_of_program(program, directory):
+    """A bare program is added to this machine's files, which have its libraries."""
+    image = Image(directory, [pathlib.Path("/")], {"User": "10001:10001", "Entrypoint": ["ringfort"]})
     image.copy_in(program, "/usr/bin/ringfort")
     return image
+
+
+def make_image(program, bare, scratch):
+    """A package gives the image of the Dockerfile."""
+    if program.suffix == ".deb":
+        return build_image(scratch / "image", bare_debian(bare), program)
+    return image_of_program(program, scratch / "image")
 
 
 def main():
@@ -916,7 +923,7 @@ def main():
     )
     os.umask(0o022)
     if "scale" in given.only:
-        built("2.0")  # Later, the build would take the CPU from the other groups.
+        built(PREVIOUS)  # Later, the build would take the CPU from the other groups.
     shutil.rmtree(given.directory, ignore_errors=True)
     scratch = given.directory / "scratch"
     scratch.mkdir(parents=True)
