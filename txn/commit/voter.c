@@ -31,7 +31,7 @@ enum {
      * still end the attempt without that partition. The second time applies if a replica is merely
      * suspect, because it may only be paused. */
     BLOCKED_AFTER_MS = 500,
-    BLOCKED_BY_SILENT_AFTER_MS = 5000,
+    BLOCKED_BY_SILENT_AFTER_MS = 2000,
     STALLED_PER_CHECK = 256,
     RUNS_PER_TURN = 64,
 };
