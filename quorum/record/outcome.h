@@ -27,6 +27,7 @@ enum outcome {
     OUTCOME_SCRIPT_LOST,  /* The node that ran a long script is lost, and may have failed by it. */
     OUTCOME_SLOW_QUORUM,  /* Enough replicas are reachable, but they did not respond in time. */
     OUTCOME_CLIENT_LEFT,  /* The cut-off of the client has passed (cutoff.h). Never on the wire. */
+    OUTCOME_DISPUTED,     /* The clocks disagree on the expiry of a key. Never on the wire. */
     OUTCOME_POSTPONED,    /* See txn_request.output_max. Never on the wire. */
     OUTCOME_END,          /* One past the last outcome. */
 };
@@ -41,8 +42,9 @@ static inline bool outcome_lacks_responses(enum outcome outcome)
 }
 
 /* Return the outcome to report to a peer. A peer reaches other members than this node does, so it
- * decides for itself whether a quorum is missing or slow. */
+ * decides for itself whether a quorum is missing or slow. It also has a clock of its own. */
 static inline enum outcome outcome_for_peer(enum outcome outcome)
 {
-    return outcome_lacks_responses(outcome) ? OUTCOME_NO_QUORUM : outcome;
+    return outcome_lacks_responses(outcome) || outcome == OUTCOME_DISPUTED ? OUTCOME_NO_QUORUM
+                                                                           : outcome;
 }

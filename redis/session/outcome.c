@@ -37,6 +37,8 @@ static const char *const ERRORS[OUTCOME_END] = {
     [OUTCOME_SCRIPT_LOST] = "ERR the node that was running the script has failed, so the script is "
                             "not run again; nothing was applied",
     [OUTCOME_CLIENT_LEFT] = ERROR_CLIENT_LEFT,
+    [OUTCOME_DISPUTED] = "TRYAGAIN the clocks of the nodes disagree on whether a key or field has "
+                         "expired; nothing was applied",
 };
 
 /* What is known about a failure. An operation has counted the replicas of its slot, while a

@@ -75,6 +75,7 @@
       "the plain commands of a pipeline run as transactions of its stream")                        \
     X(postponed_call_overtaken, 3, "no request starts before the calls that were postponed")       \
     X(key_fails_its_pipeline, 18, "only the commands that need an unavailable key fail")           \
+    X(disputed_expiry_is_conflict, 0, "a transaction on a disputed expiry holds up no other")      \
     /* Scans. */                                                                                   \
     X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
     X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \

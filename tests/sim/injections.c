@@ -37,7 +37,7 @@ struct example {
     bool is_early;        /* The time limit for convergence has not passed. */
 };
 
-#define TIMEOUT "TRYAGAIN the transaction did not commit within 5 s"
+#define DISPUTED "TRYAGAIN the clocks of the nodes disagree"
 
 /* For each row that has a symptom: an anomaly with it, and one without. */
 static const struct example EXAMPLES[EXCUSES_COUNT][2] = {
@@ -50,7 +50,7 @@ static const struct example EXAMPLES[EXCUSES_COUNT][2] = {
     [EXCUSE_ACTOR_GC] = {{0}, {.command = COMMAND_CONVERGENT}},
     [EXCUSE_TRANSACTION_REPEATED] = {{0}, {.slow_before = 2}},
     [EXCUSE_TIME_LEAPS] = {{.error = "UNCERTAIN"}},
-    [EXCUSE_EXPIRY_DISPUTED] = {{KEY_EXPIRY, .error = TIMEOUT}, {KEY_PLAIN, .error = TIMEOUT}},
+    [EXCUSE_EXPIRY_DISPUTED] = {{KEY_EXPIRY, .error = DISPUTED}, {KEY_PLAIN, .error = DISPUTED}},
     [EXCUSE_DELETION_SKEWED] = {{0}, {.expires_in_ms = 60000}},
     [EXCUSE_DELETION_DEFERRED] = {{0}, {.is_early = true}},
 };

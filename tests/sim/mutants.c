@@ -298,6 +298,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_script_fails_its_job] = true,
     [MUTANT_postponed_call_overtaken] = true,
     [MUTANT_key_fails_its_pipeline] = true,
+    [MUTANT_disputed_expiry_is_conflict] = true,
     [MUTANT_region_counts_any_replica] = true,
     [MUTANT_region_of_coordinator] = true,
     [MUTANT_region_forwards_anywhere] = true,

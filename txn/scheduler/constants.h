@@ -26,8 +26,6 @@ enum {
     /* A conflict names only some of the stale keys. If reading those again has not helped, this
      * node's copies are behind, and all keys are read through a quorum. */
     LATEST_AFTER_CONFLICTS = 2,
-    /* If neither that nor a reservation has helped, the pipelines of the batch are divided. */
-    STUCK_AFTER_CONFLICTS = 8,
     /* An attempt that takes this long is too expensive to be repeated without a reservation. */
     SLOW_ATTEMPT_MS = 100,
     /* So many slow attempts do not count toward the deadlines: one before the reservation, and two

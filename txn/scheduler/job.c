@@ -149,7 +149,6 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     job->output_max = request->output_max;
     add_program(job, request->program, request->token, waiter);
     job->programs[job->programs_count - 1].cutoff = request->cutoff;
-    job->programs[job->programs_count - 1].keys_end = job->keys_count;
     job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
     job->programs[job->programs_count - 1].has_script = request->has_script;
     if (request->splices == NULL) {
@@ -190,12 +189,11 @@ struct txn_job *txn_job_halve(struct txn_job *job)
 
     ASSERT(job->origin.member == QUORUM_MEMBER_NONE);
     ASSERT(kept_count > 0);
-    for (uint32_t i = 0; i < job->keys_count; i++) {
-        declare_key(rest, job->keys[i].key)->is_plain = job->keys[i].is_plain;
-    }
     for (uint32_t i = kept_count; i < job->programs_count; i++) {
         copy_program(rest, job, &job->programs[i]);
-        rest->programs[i - kept_count].keys_end = job->programs[i].keys_end;
+    }
+    for (uint32_t i = 0; i < job->keys_count; i++) {
+        declare_key(rest, job->keys[i].key)->is_plain = job->keys[i].is_plain;
     }
     rest->claim.budget = job->claim.budget;
     if (txn_job_claim(rest, 0) != OUTCOME_DONE) {
@@ -209,7 +207,6 @@ struct txn_job *txn_job_halve(struct txn_job *job)
     while (job->programs_count > kept_count) {
         splices_release(&job->programs[--job->programs_count].splices);
     }
-    job->keys_count = job->programs[kept_count - 1].keys_end;
     job->has_script = false;
     for (uint32_t i = 0; i < kept_count; i++) {
         job->has_script |= job->programs[i].has_script;
@@ -242,9 +239,6 @@ struct txn_job *txn_job_split(struct txn_job *job)
             if (job->keys[i].is_plain) {
                 (void)declare_key(rest, job->keys[i].key);
             }
-        }
-        for (uint32_t i = 0; i < rest->programs_count; i++) {
-            rest->programs[i].keys_end = rest->keys_count;
         }
     }
     return rest;

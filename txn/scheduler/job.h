@@ -34,10 +34,9 @@ struct txn_program {
     struct splices splices; /* Of `code`. */
     struct callback waiter; /* Empty in a job from a peer. */
     struct cutoff *cutoff;  /* txn_request.cutoff. NULL in a job from a peer. */
-    uint32_t keys_end;  /* It declares no key of the job from this index on. Only at the origin. */
-    bool reports_batch; /* txn_request.reports_batch, until the waiter has been told. */
-    bool has_script;    /* txn_request.has_script. Known only at the origin. */
-    bool has_moved;     /* The waiter has its result, or gets it from another job. */
+    bool reports_batch;     /* txn_request.reports_batch, until the waiter has been told. */
+    bool has_script;        /* txn_request.has_script. Known only at the origin. */
+    bool has_moved;         /* The waiter has its result, or gets it from another job. */
 
     /* The result of the latest execution. */
     enum outcome outcome;
@@ -154,8 +153,8 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
  * have taken effect, because it could not run again in its place. */
 struct txn_job *txn_job_split(struct txn_job *job);
 /* Move the later half of the programs to a new job with the same keys, which the caller owns. `job`
- * keeps the keys of its remaining programs. It is of this node, has several programs, and is
- * neither running nor in doubt. Return NULL, and change nothing, if the new job gets no memory. */
+ * is of this node, has several programs, and is neither running nor in doubt. Return NULL, and
+ * change nothing, if the new job gets no memory. */
 struct txn_job *txn_job_halve(struct txn_job *job);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);

@@ -381,8 +381,9 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
         job->suspects_until_ns = env->now.ns + (REPEAT_PAUSE_MS + job->timeout_ms) * NS_PER_MS;
     }
     /* The client of a job in doubt could not act on a failure, so that job is repeated after any.
-     */
-    if ((is_slow || txn_job_is_in_doubt(job)) && may_be_suspended(env, job)) {
+     * A node whose clock has just been set soon follows the others, which ends a dispute. */
+    if ((is_slow || txn_job_is_in_doubt(job) || has_only_outcome(job, OUTCOME_DISPUTED)) &&
+        may_be_suspended(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         pending_wake_at(env, &job->pending, env->now.ns + REPEAT_PAUSE_MS * NS_PER_MS);
     } else if (awaits_suspects(env, job)) {

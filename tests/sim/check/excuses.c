@@ -57,11 +57,6 @@ struct sim_excuses {
     uint32_t corrupt_nodes[SIM_PARTITIONS_MAX];
     uint64_t together_ns[SIM_PARTITIONS_MAX];
     struct causes corrupt_keys;
-    /* Per key of the workload: when EXCUSE_EXPIRY_DISPUTED has last applied to a command on it. */
-    uint64_t disputed_ns[WORKLOAD_KEYS_MAX];
-    /* The writes of a pipeline share a job and time out together, so each client has such a time
-     * too. */
-    uint64_t client_disputed_ns[CLIENTS_MAX];
 };
 
 /* -- Symptoms. */
@@ -120,50 +115,9 @@ static bool has_expiring_key(const struct sim *sim, const struct command *comman
     return expires;
 }
 
-/* Return whether the unanswered commands of `client`, which can share a commit, have both `key` and
- * a key that expires. */
-static bool ties_to_expiring_key(const struct sim *sim, const struct sim_client *client,
-                                 unsigned key)
+static bool is_dispute_of_expiring_key(const struct sim *sim, const struct anomaly *anomaly)
 {
-    bool has_key = false, expires = false;
-
-    for (unsigned i = 0; i < client->count; i++) {
-        const struct command *command = &client->commands[(client->first + i) % COMMANDS_MAX];
-        expires |= has_expiring_key(sim, command);
-        for (unsigned j = 0; has_plain_keys(command) && j < command->keys_count; j++) {
-            has_key |= command->keys[j] == key;
-        }
-    }
-    return has_key && expires;
-}
-
-/* Return whether the command has a key that expires, or one that another client ties to such a key.
- */
-static bool meets_expiring_key(const struct sim *sim, const struct anomaly *anomaly)
-{
-    const struct command *command = anomaly->command;
-    bool meets = has_expiring_key(sim, command);
-
-    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
-        for (unsigned j = 0; j < CLIENTS_MAX; j++) {
-            const struct sim_client *other = &sim->clients.items[j];
-            meets |= other != anomaly->client && ties_to_expiring_key(sim, other, command->keys[i]);
-        }
-    }
-    return meets;
-}
-
-static bool is_timeout_of_expiring_key(const struct sim *sim, const struct anomaly *anomaly)
-{
-    const struct command *command = anomaly->command;
-    bool expires = meets_expiring_key(sim, anomaly);
-
-    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
-        expires |= sim->excuses->disputed_ns[command->keys[i]] > command->sent_ns;
-    }
-    expires |= anomaly->client != NULL &&
-               sim->excuses->client_disputed_ns[anomaly->client->index] > command->sent_ns;
-    return expires && replies(anomaly, "TRYAGAIN the transaction did not commit within");
+    return has_expiring_key(sim, anomaly->command) && replies(anomaly, "TRYAGAIN the clocks of");
 }
 
 /* A regional request never waits for another region, whatever happens there. */
@@ -293,10 +247,9 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
                            "`-UNCERTAIN`"},
     /* The times that the nodes use differ by more than DRIFT_MAX_MS, so no majority agrees. */
     [EXCUSE_EXPIRY_DISPUTED] =
-        {"expiry_disputed", ANOMALY_ERROR, SCOPE_CLUSTER, false, is_timeout_of_expiring_key,
+        {"expiry_disputed", ANOMALY_ERROR, SCOPE_CLUSTER, false, is_dispute_of_expiring_key,
          FAILURE_MODES,
-         "a transaction on a key that has expired on only some nodes can "
-         "time out, like those that wait for its other keys or follow it in a pipeline."},
+         "A transaction on a key that has expired on only some nodes can be refused"},
     /* The wall clocks have differed by more than CONTEXT_AHEAD_MS. */
     [EXCUSE_CONTEXT_AHEAD] = {"context_ahead", ANOMALY_CONTEXT_REFUSED, SCOPE_CLUSTER, false, NULL,
                               "internals/storage-format.md",
@@ -789,40 +742,6 @@ static const struct cause *find_cause(const struct sim *sim, enum excuse excuse,
         }
     }
     return NULL;
-}
-
-static void dispute_keys(struct sim *sim, const struct command *command, uint64_t until_ns)
-{
-    for (unsigned i = 0; has_plain_keys(command) && i < command->keys_count; i++) {
-        uint64_t *disputed_ns = &sim->excuses->disputed_ns[command->keys[i]];
-        *disputed_ns = MAX(*disputed_ns, until_ns);
-    }
-}
-
-/* A command that has only waited for an earlier refusal extends the excuse to no others, or a stuck
- * lock could renew it. */
-void excuses_on_refusal(struct sim *sim, const struct anomaly *anomaly)
-{
-    const struct command *command = anomaly->command;
-
-    observe_all(sim);
-    if (!meets_expiring_key(sim, anomaly) ||
-        find_cause(sim, EXCUSE_EXPIRY_DISPUTED, anomaly) == NULL) {
-        return;
-    }
-    if (anomaly->client != NULL) {
-        sim->excuses->client_disputed_ns[anomaly->client->index] = sim->now_ns;
-    }
-    if (has_expiring_key(sim, command)) {
-        dispute_keys(sim, command, sim->now_ns);
-    }
-}
-
-void excuses_on_abandoned(struct sim *sim, const struct command *command)
-{
-    if (has_expiring_key(sim, command)) {
-        dispute_keys(sim, command, sim->now_ns + sim->options->txn_time_max_ms * NS_PER_MS);
-    }
 }
 
 bool excuses_allow(struct sim *sim, const struct anomaly *anomaly)

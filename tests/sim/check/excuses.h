@@ -89,8 +89,7 @@ struct anomaly {
     /* The command and its reply, for the first four kinds. `reply` is NULL if there was none. */
     const struct command *command;
     const struct resp_value *reply;
-    const struct sim_client *client; /* The sender of the command, or NULL. */
-    int64_t expiry_ms;               /* ANOMALY_EXPIRED_COPY: in Unix ms. */
+    int64_t expiry_ms; /* ANOMALY_EXPIRED_COPY: in Unix ms. */
 };
 
 struct period {
@@ -149,9 +148,5 @@ void excuses_on_corruption(struct sim *sim, unsigned node, struct bytes stored);
 void excuses_on_failed_nodes(struct sim *sim, uint32_t nodes);
 /* Record that a node has lost synced data, or has failed permanently. */
 void excuses_on_data_loss(struct sim *sim);
-/* Record an error reply, whatever explains it. The commands that waited for it can time out too. */
-void excuses_on_refusal(struct sim *sim, const struct anomaly *anomaly);
-/* Record that a client has left before the reply to `command`, which can still time out unseen. */
-void excuses_on_abandoned(struct sim *sim, const struct command *command);
 /* Return the partitions for which the cause of a row is in effect now, as a bit mask. */
 uint32_t excuses_partitions(const struct sim *sim, enum excuse excuse);

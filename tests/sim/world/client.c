@@ -314,7 +314,6 @@ void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct byte
 /* Guarantee 16 covers the writes of `command` from `left_ns` on. */
 static void abandon(struct sim *sim, const struct command *command, uint64_t left_ns)
 {
-    excuses_on_abandoned(sim, command);
     if (command->kind > COMMAND_FLUSH) {
         return; /* Its keys have no history of a register. */
     }

@@ -92,6 +92,7 @@ KILLED_BY = {
     "pipeline_runs_plain": "a_read_does_not_overtake_a_read",
     "postponed_call_overtaken": "no_command_overtakes_a_postponed_one",
     "key_fails_its_pipeline": "keys_without_a_quorum_fail_by_themselves",
+    "disputed_expiry_is_conflict": "a_command_leaves_a_batch_that_cannot_commit",
     "scan_ahead_ignores_writes": "a_write_outdates_the_keys_read_ahead",
     "scan_ahead_ignores_flush": "a_write_outdates_the_keys_read_ahead",
     "scan_ahead_ignores_expiry": "a_write_outdates_the_keys_read_ahead",

@@ -76,6 +76,7 @@ TEST(each_outcome_has_an_error_that_names_its_cause)
         [OUTCOME_MEMORY_LIMIT] = {"-ERR ", "maxmemory-clients"},
         [OUTCOME_SCRIPT_LOST] = {"-ERR ", "not run again"},
         [OUTCOME_CLIENT_LEFT] = {"-TRYAGAIN ", "closed its side"},
+        [OUTCOME_DISPUTED] = {"-TRYAGAIN ", "clocks"},
         [OUTCOME_BLOCKED] = {"-TRYAGAIN ", "unfinished transaction"},
         [OUTCOME_CONFLICT] = {"-TRYAGAIN ", "nothing was applied"},
         [OUTCOME_TOO_MANY_SIBLINGS] = {"-ERR ", "siblings-max"},
