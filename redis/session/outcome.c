@@ -38,7 +38,7 @@ static const char *const ERRORS[OUTCOME_END] = {
                             "not run again; nothing was applied",
     [OUTCOME_CLIENT_LEFT] = ERROR_CLIENT_LEFT,
     [OUTCOME_DISPUTED] = "TRYAGAIN the clocks of the nodes disagree on whether a key or field has "
-                         "expired; nothing was applied",
+                         "expired (see `ringfort status`); nothing was applied",
 };
 
 /* What is known about a failure. An operation has counted the replicas of its slot, while a

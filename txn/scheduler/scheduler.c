@@ -174,8 +174,8 @@ static void spare_plain_programs(struct txn_scheduler *scheduler, struct txn_job
     }
 }
 
-/* One key can make every attempt fail, as when it is blocked, or the clocks disagree on its expiry.
- * The other commands of a pipeline must not fail with it. */
+/* One key can make every attempt fail, as when it is blocked. The other commands of a pipeline must
+ * not fail with it. */
 static bool divide(void *context, struct txn_job *job)
 {
     struct txn_scheduler *scheduler = context;
@@ -350,14 +350,15 @@ static bool awaits_suspects(const struct env *env, const struct txn_job *job)
 
 /* Finish a job that waits no longer. If a missing quorum has held up a pipeline, the job first runs
  * once more, so that only the programs which need that quorum fail. So does a script, which may
- * have used that quorum only to store its code. The job of a peer returns to its origin instead,
- * which may have the quorum. */
+ * have used that quorum only to store its code, and any job that has met a disputed expiry. The job
+ * of a peer returns to its origin instead, which may have the quorum. */
 static void stop_waiting(struct txn_scheduler *scheduler, struct txn_job *job, bool contended)
 {
-    bool may_need_less = job->origin.member == QUORUM_MEMBER_NONE &&
-                         (job->has_script || (job->stream != 0 && job->programs_count > 1));
+    bool may_need_less = job->has_script || (job->stream != 0 && job->programs_count > 1);
+    bool runs_again = has_only_outcome(job, OUTCOME_DISPUTED) ||
+                      (may_need_less && has_only_outcome(job, OUTCOME_NO_QUORUM));
 
-    if (may_need_less && !job->skips_missing && has_only_outcome(job, OUTCOME_NO_QUORUM) &&
+    if (runs_again && job->origin.member == QUORUM_MEMBER_NONE && !job->skips_missing &&
         job->deadline_ns > scheduler->env->now.ns && !MUTANT(key_fails_its_pipeline)) {
         job->skips_missing = true;
         submit(scheduler, job);
@@ -381,15 +382,18 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
         job->suspects_until_ns = env->now.ns + (REPEAT_PAUSE_MS + job->timeout_ms) * NS_PER_MS;
     }
     /* The client of a job in doubt could not act on a failure, so that job is repeated after any.
-     * A node whose clock has just been set soon follows the others, which ends a dispute. */
-    if ((is_slow || txn_job_is_in_doubt(job) || has_only_outcome(job, OUTCOME_DISPUTED)) &&
-        may_be_suspended(env, job)) {
+     */
+    if ((is_slow || txn_job_is_in_doubt(job)) && may_be_suspended(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         pending_wake_at(env, &job->pending, env->now.ns + REPEAT_PAUSE_MS * NS_PER_MS);
     } else if (awaits_suspects(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         pending_wake_at(env, &job->pending, job->suspects_until_ns);
         env->stats.suspect_replica_waits++;
+    } else if (has_only_outcome(job, OUTCOME_DISPUTED) && may_be_suspended(env, job)) {
+        /* A node whose clock has just been set soon follows the others. */
+        txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
+        pending_wake_at(env, &job->pending, job->suspects_until_ns);
     } else if (awaits_memory(scheduler, job)) {
         struct list *queue = &scheduler->awaiting_memory;
         txn_job_move(job, TXN_JOB_AWAITING_MEMORY, env->now.ns);

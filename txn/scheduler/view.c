@@ -1099,6 +1099,14 @@ void txn_view_prefetch_latest(struct txn_view *view, struct bytes key)
     request(view, index);
 }
 
+void txn_view_dispute(struct txn_view *view, struct bytes key)
+{
+    uint32_t index = index_of(view, key);
+
+    view->entries[index].requested = true;
+    txn_view_supply_failure(view, index, OUTCOME_DISPUTED);
+}
+
 /* Return true if a record shows that nothing is stored but, at most, a tombstone. */
 static bool is_absence(const struct txn_record *record)
 {

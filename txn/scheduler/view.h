@@ -312,6 +312,8 @@ bool txn_view_publishes(const struct txn_view *view);
 bool txn_view_has_script(const struct txn_view *view);
 /* As txn_view_prefetch, but from a quorum, unless the owner has begun to load the record. */
 void txn_view_prefetch_latest(struct txn_view *view, struct bytes key);
+/* Let every read of `key`, which is not loaded, fail with OUTCOME_DISPUTED. */
+void txn_view_dispute(struct txn_view *view, struct bytes key);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */
 void txn_view_supply(struct txn_view *view, const struct txn_record *record);
 /* Store a copy of the value of `record`, the result of txn_read_range for entry `index`. Return
