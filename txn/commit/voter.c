@@ -511,9 +511,16 @@ static bool check_entry(struct txn_voter *voter, struct entry *entry)
         return false;
     }
     note_blocked(voter, entry);
-    return entry->is_recovered || entry->id.coordinator >= env->options.members_count ||
-           !member_is_live(env, entry->id.coordinator) ||
-           env->now.ns - entry->news_ns >= member_patience_ns(env, entry->id.coordinator);
+    if (entry->is_recovered || entry->id.coordinator >= env->options.members_count ||
+        !member_is_live(env, entry->id.coordinator) ||
+        env->now.ns - entry->news_ns >= member_patience_ns(env, entry->id.coordinator)) {
+        return true;
+    }
+    /* The patience for a distant coordinator can outlast the timeout of a waiting request. */
+    if (env->now.ns - entry->news_ns >= pending_transit_interval_ns(env)) {
+        note_deciding(voter, entry);
+    }
+    return false;
 }
 
 static void on_check(void *context, struct timer *timer)
