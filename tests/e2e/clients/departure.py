@@ -91,10 +91,12 @@ def commands_run_although_their_replies_meet_a_closed_socket(cluster):
     """A slow machine may reach the cut-off, which must then count the command."""
     with cluster[0].connect() as operator:
         before = count_cut_off(operator)
+        accepted = int(operator.info("stats")["total_connections_received"]) + 10
         for close in [Connection.close, reset] * 5:
             client = cluster[0].connect()
             client.send(b"".join(encode("MSET", "a", i, "b", i) + encode("INCR", "ran") for i in range(5)))
             close(client)
+        wait_until(lambda: int(operator.info("stats")["total_connections_received"]) >= accepted, "the sessions begin")
         wait_until(lambda: operator.call("CLIENT", "LIST").count(b"\n") == 1, "the sessions end")
         ran, stopped = int(operator.call("GET", "ran") or 0), count_cut_off(operator) - before
         check(ran <= 50 <= ran + stopped, f"{ran} of 50 increments have run, and {stopped} commands were stopped")
