@@ -194,7 +194,11 @@ def check_options(given, plan=None, regions=None):
             mistakes[plan.option_lines[key]] = objection
         for key in named or [key]:
             options.pop(key, None)
-    if plan and plan.workload_line and {**level, **options}.get("consistency") == "quorum":
+    is_quorum = {**level, **options}.get("consistency") == "quorum"
+    if given.copies and is_quorum:
+        line = plan.option_lines.get("consistency", 0) if plan else 0
+        mistakes.setdefault(line, "--copies needs transactions, so it cannot run at the level `quorum`")
+    if plan and plan.workload_line and is_quorum:
         mistakes[
             plan.workload_line
         ] = "`workload` and `data` need transactions, so they cannot run at the level `quorum`"

@@ -16,13 +16,7 @@ from chaos.support.resp import Error
 
 KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED = 3, 4, 5, 6  # Databases. The other workloads use 0, 1 and OWN_DATABASE.
 DATABASES = (0, KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED, OWN_DATABASE)
-# The writers need these settings, whatever a script makes the default of its cluster.
-LEVELS = {KEPT: "linearizable", FLUSHED: "linearizable", QUORUM: "quorum", QUORUM_FLUSHED: "quorum"}
-OPTIONS = {
-    f"db.{database}.{name}": value
-    for database, level in LEVELS.items()
-    for name, value in (("consistency", level), ("sloppy-quorum", "no"))
-}
+OPTIONS = {f"db.{database}.consistency": "quorum" for database in (QUORUM, QUORUM_FLUSHED)}
 WRITERS, TELLERS = 3, 2
 PACE_S = 0.01
 SHORT_TTL_MS = 1500
