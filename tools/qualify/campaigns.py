@@ -59,6 +59,8 @@ class Step:
     own_files: tuple = ()
     # The step continues until so many new seeds have run since the last change of its own files.
     seeds_min: int = 0
+    # Once the record has so many seeds on any code, a seed that the changelog lists as a known problem may fail.
+    seeds_limit: int = 0
     replay: str = ""  # The command of such a step that runs a failed seed again, with its {arguments}.
     reads_manual: bool = False  # Any change of the manual can fix a failure of this step.
     repeats_last: bool = False  # A repetition waits until all other steps have passed.
@@ -136,6 +138,7 @@ STEPS = [
         10,
         own_files=SIMULATED,
         seeds_min=50_000,
+        seeds_limit=400_000,
         replay="./dev sim {arguments}",
         # The totals, or else the last line of progress.
         counts={NEW_SEEDS: r"(?s)\A.*\b(\d+) (?:runs|seeds), \d+ failed"},

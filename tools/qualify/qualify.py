@@ -4,7 +4,7 @@ The same command resumes after an interruption, also in another clone if the rep
 larger --minutes continues a finished run.
 After a fix, it repeats the steps that have failed, those that --list shows for that kind of change, and those whose
 own files have changed, such as `chart` after a change of the Helm chart. The step `sim` continues until enough new
-seeds have run on the current code.
+seeds have run on the current code, even if some of them fail.
 The exit status is 0 if every step has passed, and none is left to repeat.
 """
 
@@ -25,9 +25,10 @@ import time
 
 from tools.qualify import campaigns, changes, cleanup, excuses, report
 from tools.qualify.changes import Change, git
-from tools.qualify.record import Record, Run, State
+from tools.qualify.record import Failure, Record, Run, State
 
 PAGE = "docs/internals/qualification.md"
+CHANGELOG = "CHANGELOG.md"
 EXCUSES = "docs/internals/excuses.md"
 RECORD = PAGE.removesuffix(".md") + ".json"
 # A run takes consecutive seeds from the start of a block, which is larger than any run. The blocks lie above the seeds
@@ -67,6 +68,10 @@ def wait_until_idle():
         if cores <= IDLE_CORES:
             return
         print(f"   This step waits for an idle machine, and other processes use {cores:.1f} cores.", flush=True)
+
+
+def new_seeds(runs: list[Run]) -> int:
+    return sum(run.counts.get(campaigns.NEW_SEEDS, 0) for run in runs)
 
 
 def stop(process):
@@ -161,16 +166,33 @@ class Qualification:
             return [run for run in current if not run.failures or self.stands(step, run)]
         return [run for run in runs if run.commit == runs[-1].commit or self.stands(step, run)]
 
+    def standing_failures(self, step: campaigns.Step) -> list[Failure]:
+        return [failure for run in self.record.runs_of(step) if self.stands(step, run) for failure in run.failures]
+
+    def is_known_problem(self, failure: Failure) -> bool:
+        """Return whether the newest section of the changelog has the command that repeats a failed seed."""
+        newest = re.split(r"(?m)^## ", (self.root / CHANGELOG).read_text())[1]
+        problems = newest.partition("\n### Known problems\n")[2].partition("\n### ")[0]
+        return any(f"`./dev sim {arguments}`" in problems for arguments in failure.replays())
+
+    def needs_seeds(self, step: campaigns.Step) -> bool:
+        """Failed seeds do not end the search, because they show the rate. Any other failure would only repeat."""
+        return new_seeds(self.latest_runs(step)) < step.seeds_min and all(
+            failure.replays() for failure in self.standing_failures(step)
+        )
+
     def state(self, step):
         """Return what the runs of a step say about the current commit."""
         runs = self.record.runs_of(step)
         if not runs:
             return State.NOT_RUN
-        if any(self.stands(step, run) for run in runs):
+        failures = self.standing_failures(step)
+        if failures and not (0 < step.seeds_limit <= new_seeds(runs) and all(map(self.is_known_problem, failures))):
             return State.FAILED
+        if self.needs_seeds(step):
+            return State.INCOMPLETE
         if step.seeds_min:
-            seeds = sum(run.counts.get(campaigns.NEW_SEEDS, 0) for run in self.latest_runs(step))
-            return State.PASSED if seeds >= step.seeds_min else State.INCOMPLETE
+            return State.KNOWN if failures else State.PASSED
         last = runs[-1]
         if last.failures or step.repeats_after in self.changes_since(last) or self.own_files_have_changed(step, last):
             return State.OUTDATED
@@ -182,7 +204,8 @@ class Qualification:
     # -- The schedule.
 
     def due_steps(self):
-        return [step for step in self.chosen if self.state(step) not in (State.PASSED, State.FAILED)]
+        ended = (State.PASSED, State.KNOWN, State.FAILED)
+        return [step for step in self.chosen if self.state(step) not in ended or self.needs_seeds(step)]
 
     def next_run(self, total_s):
         """Return the next step and its expected seconds, or None if the work is done."""
@@ -212,8 +235,11 @@ class Qualification:
         return runs[-1].seed if runs and runs[-1].failures else random.randrange(1 << 30)
 
     def replays(self, step: campaigns.Step) -> list[str]:
-        """Return a command for each seed that has ever failed. It discards the totals, so that the seed does not count."""
-        failed = dict.fromkeys(arguments for run in self.record.runs_of(step) for arguments in run.replays())
+        """Return a command for each seed that has failed on other code, and is not known to fail on this code.
+        It discards the totals, so that the seed does not count."""
+        standing = {arguments for failure in self.standing_failures(step) for arguments in failure.replays()}
+        runs = self.record.runs_of(step)
+        failed = dict.fromkeys(arguments for run in runs for arguments in run.replays() if arguments not in standing)
         return [f"{step.replay.format(arguments=arguments)} >/dev/null" for arguments in failed if step.replay]
 
     def remaining(self, total_s):

@@ -62,6 +62,7 @@ SIM = next(step for step in STEPS if step.name == "sim")
 SIM = dataclasses.replace(
     SIM, command=SIM.command.replace("./dev", "exec sh"), replay=SIM.replay.replace("./dev", "sh")
 )
+THREE_FAILURES = "**Failed:** [1](#failure-1), [2](#failure-2), [3](#failure-3)"
 CAN_MOUNT = cleanup.isolation() and os.access("/dev/loop-control", os.W_OK) and shutil.which("mkfs.ext4")
 # Leaves a mount, a loop device that hangs with a process that waits for it, and a frozen cgroup.
 HANGING_STEP = """
@@ -205,28 +206,51 @@ sys.exit(qualify.main([], root, [{step!r}]))"""
     def test_a_failed_seed_is_replayed_after_a_fix_and_does_not_count(self) -> None:
         self.commit("sim", FAKE_SIMULATOR)
         self.commit("node/bug")
-        ((*_, failed),) = self.simulate(1)
+        failed = [call[3] for call in self.simulate(1)]
         self.commit("tools/lint.py", "No fix")
         self.assertEqual(self.simulate(1), [])
-        self.assertIn("| 20,000 new seeds | **Failed:** [1](#failure-1) |", self.page())
-        replay = ["--seed", failed, "--aim", "hot"]
+        self.assertIn(f"| 60,000 new seeds | {THREE_FAILURES} |", self.page())
+        replays = [["--seed", seed, "--aim", "hot"] for seed in failed]
         (self.root / "node/bug").unlink()
         self.commit("node/old_bug")
-        self.assertEqual(self.simulate(1), [replay])
-        self.assertIn("| 0 new seeds | **Failed:** [1](#failure-1) |", self.page())
+        calls = self.simulate(1)
+        self.assertEqual(calls[:3], replays)
+        self.assertEqual([call[0] for call in calls[3:]], ["--minutes"] * 3)
+        self.assertIn(f"| 60,000 new seeds | {THREE_FAILURES} |", self.page())
         (self.root / "node/old_bug").unlink()
         self.commit("node/fix.c")
         calls = self.simulate(0)
-        self.assertEqual(calls[::2], [replay] * 3)
+        self.assertEqual([call for call in calls if call[0] == "--seed"], replays * 3)
         self.assertIn("| 60,000 new seeds | Passed |", self.page())
-        self.assertNotIn(failed, [call[3] for call in calls[1::2]] + re.findall(r"\d+", self.page()))
+        self.assertFalse(set(failed) & {*(call[3] for call in calls[3::4]), *re.findall(r"\d+", self.page())})
+
+    def test_a_simulator_that_does_not_run_is_not_started_again(self) -> None:
+        self.commit("sim", 'echo "$*" >>build/calls; exit 1')
+        self.assertEqual(len(self.simulate(1)), 1)
+
+    def test_known_problems_are_accepted_only_at_the_limit_of_seeds(self) -> None:
+        self.commit("sim", FAKE_SIMULATOR)
+        self.commit("node/bug")
+        *others, last = (f"* `./dev sim --seed {call[3]} --aim hot`\n" for call in self.simulate(1))
+        start = f"# Changelog\n\n## 3.0.0\n\n### Known problems\n\n{''.join(others)}"
+        for seeds_limit, changelog, status in (
+            (60_001, start + last, 1),
+            (60_000, start, 1),
+            (60_000, f"{start}\n### Speed\n\n{last}", 1),
+            (60_000, f"{start}\n## 2.3.0\n\n### Known problems\n\n{last}", 1),
+            (60_000, start + last, 0),
+        ):
+            self.commit(qualify.CHANGELOG, changelog)
+            step = dataclasses.replace(SIM, seeds_limit=seeds_limit)
+            self.assertEqual(self.qualify([step], "--minutes", "0"), status, changelog)
+        self.assertIn(f"| 60,000 new seeds | {THREE_FAILURES}. These are known problems", self.page())
 
     def test_an_interrupted_simulator_keeps_its_seeds_and_its_failures(self) -> None:
         self.commit("sim", FAKE_SIMULATOR)
         (self.root / "build").mkdir()
         for name, status, cells in (
             ("node/good.c", 0, "| 60,700 new seeds | Passed |"),
-            ("node/bug", 1, "| 700 new seeds | **Failed:** [1](#failure-1) |"),
+            ("node/bug", 1, f"| 60,700 new seeds | {THREE_FAILURES}, [4](#failure-4) |"),
         ):
             for number in (signal.SIGINT, signal.SIGKILL):
                 self.commit(name, number.name)

@@ -21,11 +21,16 @@ class State(enum.Enum):
     FAILED = enum.auto()
     OUTDATED = enum.auto()  # The step must be repeated.
     INCOMPLETE = enum.auto()  # The step needs more seeds.
+    KNOWN = enum.auto()  # The step has reached its limit of seeds, and has failed only with known problems.
 
 
 @dataclasses.dataclass
 class Failure:
     text: str
+
+    def replays(self) -> list[str]:
+        """Return the arguments with which the simulator repeats the seed that has failed, if there is one."""
+        return re.findall(REPLAY, self.text)
 
 
 @dataclasses.dataclass
@@ -45,7 +50,7 @@ class Run:
 
     def replays(self) -> list[str]:
         """Return the arguments with which the simulator repeats each seed that has failed."""
-        return [arguments for failure in self.failures for arguments in re.findall(REPLAY, failure.text)]
+        return [arguments for failure in self.failures for arguments in failure.replays()]
 
 
 @dataclasses.dataclass

@@ -26,6 +26,7 @@ def row(step, record, state):
     results += {
         State.NOT_RUN: ["**Not run**"],
         State.OUTDATED: ["**To be repeated**"],
+        State.KNOWN: ["These are known problems in the [changelog](../../CHANGELOG.md)"],
         State.INCOMPLETE: [f"**To be continued** up to {step.seeds_min:,}"],
     }.get(state, [])
     runs = [run for run in runs if step.seeds_min or run.commit == runs[-1].commit]
@@ -56,6 +57,8 @@ def verdict(record, states):
             problems.append(f"these steps {words}: {', '.join(names)}")
     if problems:
         return f"The commit is not qualified, because {', and '.join(problems)}.", False
+    if known := [name for name in states if states[name] == State.KNOWN]:
+        return f"The step {', '.join(known)} has failed with known problems. All other steps have passed.", True
     earlier = states.keys() - {run.step for run in record.runs if run.commit == record.commit}
     if earlier:
         return f"All {len(states)} steps have passed, {len(earlier)} of them on an earlier commit.", True
