@@ -698,6 +698,15 @@ static uint64_t answer_time_ns(const struct txn_decision *decision, uint16_t mem
            (decision->header.is_two_round ? MIN(times, (uint32_t)TIMES_MAX) : 1);
 }
 
+static void probe_voters(const struct txn_decision *decision)
+{
+    struct env *env = decision->all->env;
+
+    for (unsigned i = 0; i < decision->header.groups_count; i++) {
+        snitch_probe(env, env->options.self, decision->header.groups[i].partition);
+    }
+}
+
 /* Return true if a quorum of every partition answers this node's probes. A coordinator that is cut
  * off from one cannot end its attempt, but the voter `asker` may be able to. */
 static bool reaches_quorums(const struct txn_decision *decision, uint16_t asker)
@@ -706,9 +715,7 @@ static bool reaches_quorums(const struct txn_decision *decision, uint16_t asker)
     const struct attempt_header *header = &decision->header;
     uint8_t *answers = arena_alloc_zero(&env->step, header->voters_count);
 
-    for (unsigned i = 0; i < header->groups_count; i++) {
-        snitch_probe(env, env->options.self, header->groups[i].partition);
-    }
+    probe_voters(decision);
     for (unsigned i = 0; i < header->voters_count; i++) {
         uint16_t member = header->voters[i].member;
         answers[i] =
@@ -732,9 +739,8 @@ static void inquire(struct txn_decision *decision)
     ASSERT(decision->ballot > previous);
     env->stats.txn_recoveries += decision->recovery == NULL;
     const uint8_t *is_asked = plan_round(decision);
-    if (!reaches_quorums(decision, env->options.self)) {
-        decision->recovery->relay = relay_choose(env, decision->relays_count++);
-    }
+    probe_voters(decision);
+    decision->recovery->relay = relay_choose(env, decision->relays_count++);
     decision->is_sending = true;
     for (uint16_t member = 0; member < env->options.members_count; member++) {
         if (is_asked[member]) {
