@@ -285,8 +285,7 @@ static void wait_all_alive(struct sim *sim)
     }
 }
 
-/* Return the number of replicas that wait for a rebuild or are being rebuilt. */
-static unsigned damaged_replicas(const struct sim *sim)
+unsigned sim_damaged_replicas(const struct sim *sim)
 {
     unsigned count = 0;
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -338,11 +337,11 @@ static void settle(struct sim *sim)
      * the program accepts. A pull sends only cached records, and so may carry one at a time. */
     max_ms += sim->swarm.cache_bytes < 1 << 20 ? sending_ms(sim, 1, 1) : 0;
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
-    unsigned damaged_min = damaged_replicas(sim);
+    unsigned damaged_min = sim_damaged_replicas(sim);
     bool has_recovered = false;
     char detail[sizeof(sim->detail)];
     while (sim->failed == CHECK_NONE && !invariants_converged(sim, detail, sizeof(detail))) {
-        unsigned damaged = damaged_replicas(sim);
+        unsigned damaged = sim_damaged_replicas(sim);
         /* Excuse: If too many members have lost their votes, convergence may need one `ringfort
          * recover`. Its time limit then restarts, as it does whenever the number of damaged
          * replicas reaches a new minimum. */

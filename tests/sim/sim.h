@@ -231,5 +231,7 @@ uint64_t sim_awake_ns(const struct sim *sim);
 /* Return the time that a node needs to copy all records from each other replica, one chunk after
  * another. With chunks of one key, that can exceed the usual time limits. */
 uint64_t sim_copying_ms(const struct sim *sim);
+/* Return the number of replicas that wait for a rebuild or are being rebuilt. */
+unsigned sim_damaged_replicas(const struct sim *sim);
 /* Run events until virtual time `until_ns` or until the run fails. */
 void sim_until(struct sim *sim, uint64_t until_ns);

@@ -228,13 +228,19 @@ void audit_run(struct sim *sim)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         client_wake(sim, CLIENTS_AUDIT + i, 0);
     }
-    /* Excuse: The final reads may take twice as long in a run with corruption, because corrupt
-     * replicas are rebuilt one at a time. */
+    /* Excuse: The final reads may take twice as long in a run with corruption, because they may
+     * need a replica that has yet to be rebuilt. Damaged replicas are rebuilt one at a time, so the
+     * limit restarts whenever their number reaches a new minimum. */
     uint64_t max_ms =
         (sim->swarm.faults[FAULT_CORRUPTION] ? 2ULL : 1ULL) * AUDIT_MAX_MS + sim_copying_ms(sim);
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
+    unsigned damaged_min = sim_damaged_replicas(sim);
     while (sim->failed == CHECK_NONE && !audit_done(sim) && sim->now_ns < until_ns) {
         sim_until(sim, sim->now_ns + 10 * NS_PER_MS);
+        if (damaged_min > 0 && sim_damaged_replicas(sim) < damaged_min) {
+            damaged_min = sim_damaged_replicas(sim);
+            until_ns = sim->now_ns + max_ms * NS_PER_MS;
+        }
     }
     if (sim->failed == CHECK_NONE && !audit_done(sim)) {
         fail_unfinished(sim, (int)(max_ms / 1000));
