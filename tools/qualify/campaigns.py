@@ -33,6 +33,14 @@ BULK_LOADS = (
     "quorum/record/bulk.h",
 )
 NEW_SEEDS = "new seeds"
+# The checks of the simulator whose failures are refusals or delays, as tests/sim/sim.h names them.
+REFUSAL_CHECKS = (
+    "liveness after faults",
+    "no errors without faults",
+    "no errors when another node fails",
+    "regions stay available",
+    "round trips",
+)
 # The unit tests of modules with threads, and the end-to-end tests that keep those threads busy.
 THREADED_UNITS = "test_disk test_log test_loop test_resolver test_trace_file test_wake test_rocks test_rocks_compaction test_rocks_filters"
 THREADED_TESTS = (
@@ -59,7 +67,7 @@ class Step:
     own_files: tuple = ()
     # The step continues until so many new seeds have run since the last change of its own files.
     seeds_min: int = 0
-    # Once the record has so many seeds on any code, a seed that the changelog lists as a known problem may fail.
+    # Once the record has so many seeds on any code, a known problem of the changelog does not fail the step.
     seeds_limit: int = 0
     replay: str = ""  # The command of such a step that runs a failed seed again, with its {arguments}.
     reads_manual: bool = False  # Any change of the manual can fix a failure of this step.

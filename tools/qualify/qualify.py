@@ -5,7 +5,7 @@ larger --minutes continues a finished run.
 After a fix, it repeats the steps that have failed, those that --list shows for that kind of change, and those whose
 own files have changed, such as `chart` after a change of the Helm chart. The step `sim` continues until enough new
 seeds have run on the current code, even if some of them fail.
-The exit status is 0 if every step has passed, and none is left to repeat.
+The exit status is 0 if every step has passed or has failed only with known problems, and none is left to repeat.
 """
 
 import argparse
@@ -34,6 +34,7 @@ RECORD = PAGE.removesuffix(".md") + ".json"
 # A run takes consecutive seeds from the start of a block, which is larger than any run. The blocks lie above the seeds
 # that the simulator draws for itself, and are so many that two clones do not draw the same.
 BLOCK_SEEDS, BLOCKS = 10**7, range(10**6, 9 * 10**8)
+FAILED_SEEDS_MAX = 20  # So many show the rate, and end the search.
 RUN_MIN_S = 60
 IDLE_WINDOW_S, IDLE_CORES = 5, 0.25
 PROGRESS_S = 30
@@ -170,16 +171,18 @@ class Qualification:
         return [failure for run in self.record.runs_of(step) if self.stands(step, run) for failure in run.failures]
 
     def is_known_problem(self, failure: Failure) -> bool:
-        """Return whether the newest section of the changelog has the command that repeats a failed seed."""
+        """Return whether a seed shows only a refusal or a delay, and the newest section of the changelog lists it."""
+        if not any(f"FAILED {check}: " in failure.text for check in campaigns.REFUSAL_CHECKS):
+            return False
         newest = re.split(r"(?m)^## ", (self.root / CHANGELOG).read_text())[1]
         problems = newest.partition("\n### Known problems\n")[2].partition("\n### ")[0]
         return any(f"`./dev sim {arguments}`" in problems for arguments in failure.replays())
 
     def needs_seeds(self, step: campaigns.Step) -> bool:
-        """Failed seeds do not end the search, because they show the rate. Any other failure would only repeat."""
-        return new_seeds(self.latest_runs(step)) < step.seeds_min and all(
-            failure.replays() for failure in self.standing_failures(step)
-        )
+        """A few failed seeds do not end the search, because they show the rate. Any other failure would only repeat."""
+        failures = self.standing_failures(step)
+        may_go_on = len(failures) < FAILED_SEEDS_MAX and all(failure.replays() for failure in failures)
+        return may_go_on and new_seeds(self.latest_runs(step)) < step.seeds_min
 
     def state(self, step):
         """Return what the runs of a step say about the current commit."""
@@ -189,7 +192,7 @@ class Qualification:
         failures = self.standing_failures(step)
         if failures and not (0 < step.seeds_limit <= new_seeds(runs) and all(map(self.is_known_problem, failures))):
             return State.FAILED
-        if self.needs_seeds(step):
+        if new_seeds(self.latest_runs(step)) < step.seeds_min:
             return State.INCOMPLETE
         if step.seeds_min:
             return State.KNOWN if failures else State.PASSED
@@ -204,8 +207,8 @@ class Qualification:
     # -- The schedule.
 
     def due_steps(self):
-        ended = (State.PASSED, State.KNOWN, State.FAILED)
-        return [step for step in self.chosen if self.state(step) not in ended or self.needs_seeds(step)]
+        due = (State.NOT_RUN, State.OUTDATED)
+        return [step for step in self.chosen if self.state(step) in due or self.needs_seeds(step)]
 
     def next_run(self, total_s):
         """Return the next step and its expected seconds, or None if the work is done."""

@@ -52,7 +52,7 @@ if [ $1 = --seed ]; then
     printf 'FAILED lost: again\\nSEED=%s nodes 3\\nreplay: sim --seed %s --aim hot --trace\\n' $2 $2 >&2
     exit 1
 fi
-test ! -f node/bug || printf 'SEED=%s nodes 3 FAILED lost: a key\\n  replay: sim --seed %s --aim hot --trace\\n' $4 $4
+test ! -f node/bug || printf 'SEED=%s nodes 3 FAILED %s: a key\\n  replay: sim --seed %s --aim hot --trace\\n' $4 "$(cat node/bug)" $4
 echo '   10 s, 590 s left: 700 seeds, 0 failed, 30000 seeds per CPU hour'
 test ! -f build/signal || { n=$(cat build/signal); rm build/signal; kill -$n $(cat build/pid); exec sleep 600; }
 echo '20000 runs, 0 failed; 9 commands done'
@@ -228,9 +228,29 @@ sys.exit(qualify.main([], root, [{step!r}]))"""
         self.commit("sim", 'echo "$*" >>build/calls; exit 1')
         self.assertEqual(len(self.simulate(1)), 1)
 
+    def test_the_search_ends_when_many_seeds_have_failed(self) -> None:
+        self.commit("sim", FAKE_SIMULATOR.replace("20000 runs", "0 runs"))
+        self.commit("node/bug")
+        self.assertEqual(len(self.simulate(1)), qualify.FAILED_SEEDS_MAX)
+
+    def test_a_wrong_value_or_a_crashed_campaign_is_no_known_problem(self) -> None:
+        step = dataclasses.replace(SIM, seeds_min=20_000, seeds_limit=20_000)
+        self.commit(qualify.CHANGELOG, "\n## 3.0.0\n")
+        for check, end, status in (("round trips", 1, 0), ("linearizable", 1, 1), ("round trips", 139, 1)):
+            self.commit("sim", f"{FAKE_SIMULATOR}exit {end}\n")
+            self.commit("node/bug", check)
+            self.assertEqual(self.qualify([step], "--restart", "--minutes", "0"), 1)
+            (arguments,) = Record.load(self.root / qualify.RECORD).runs[0].replays()
+            self.commit(qualify.CHANGELOG, f"\n## 3.0.0\n\n### Known problems\n\n`./dev sim {arguments}`\n")
+            self.assertEqual(self.qualify([step], "--minutes", "0"), status, (check, end))
+
+    def test_the_checks_of_known_problems_exist(self) -> None:
+        checks = re.findall(r'X\(\w+, "(.*)"\)', (qualify.campaigns.ROOT / "tests/sim/sim.h").read_text())
+        self.assertLessEqual(set(qualify.campaigns.REFUSAL_CHECKS), set(checks))
+
     def test_known_problems_are_accepted_only_at_the_limit_of_seeds(self) -> None:
         self.commit("sim", FAKE_SIMULATOR)
-        self.commit("node/bug")
+        self.commit("node/bug", "liveness after faults")
         *others, last = (f"* `./dev sim --seed {call[3]} --aim hot`\n" for call in self.simulate(1))
         start = f"# Changelog\n\n## 3.0.0\n\n### Known problems\n\n{''.join(others)}"
         for seeds_limit, changelog, status in (

@@ -102,6 +102,8 @@ class Record:
         texts = [match[0] for match in re.finditer(step.failure, output, re.MULTILINE)] if problem else []
         if problem and not texts:
             texts = ["\n".join([problem, *output.splitlines()[1 - FAILURE_LINES_MAX :]])]
+        elif problem and step.seeds_min and not problem.endswith(" status 1."):
+            texts.append(problem)  # Failed seeds may be accepted, and must not hide a hang or a crash.
         if not problem and (not all(counts.values()) or step.summary and not summaries):
             texts = ["The command has succeeded, but reports that it did nothing, or only a part."]
         elif not problem and len(excerpts) < len(step.excerpts):
