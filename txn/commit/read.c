@@ -324,8 +324,11 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
         return;
     }
     bool has_same_replicas = message->epoch == env->replicas[message->partition].epoch;
+    /* The answer comes from this replica's copy. If that cannot be repaired, as during a write
+     * stall, the read must fail, so that the caller asks another replica. */
     const struct op op = {.kind = OP_GET,
                           .compares = true,
+                          .is_local = true,
                           .omitted_size_min = 1,
                           .relay = from,
                           .relay_reaches = has_same_replicas ? message->txn_read.reachable : 0,

@@ -329,6 +329,11 @@ static void check_record(struct check *check, const struct attempt_item *it,
                (it->writes && !supersedes(it, object)) ||
                (it->version.payload_absent && attempt_item_find_value(it, object) == NULL)) {
         note_stale(check, it);
+        /* A stalled store may be behind, and takes no repair. After a conflict, the coordinator
+         * would expect the same from the slower voters, and no attempt would wait for them. */
+        if (check->voter->env->write_stall == WRITE_STALL_STOPPED) {
+            note_objection(check, OUTCOME_NO_QUORUM);
+        }
         /* The key was read through a quorum, and this replica is still behind, so that read has
          * missed it. A voter gives one vote for all its keys, and another key may need this vote.
          * Unless the replica repairs the key itself, every attempt would then fail until
