@@ -13,8 +13,8 @@
  *     IS_DUE      It gets the part, which has yet to be sent to it.
  *     IS_OUT      No further yes of it counts: it has said no, was not asked, or its answer
  *                 may be lost.
- *     IS_SPARE    It has said no for a reason that a new attempt would probably not meet. For
- *                 example, it was in another epoch, or had already answered a recovery.
+ *     IS_SPARE    It is out for a reason that a new attempt would probably not meet. For example,
+ *                 it was in another epoch, had already answered a recovery, or lacked an upload.
  *     IS_STANDBY  The attempt only reads, and has not needed this voter so far (read_quorum.h). */
 enum {
     SAID_YES = 1,
