@@ -11,6 +11,7 @@
 #include "keyspace/scan/scan_replica.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
@@ -169,8 +170,9 @@ static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16
 
 /* Choose up to `wanted` of the replicas in the mask `able`, and return their number. As with
  * snitch_choose, this node comes first and slow ones last. After them come those with slow probes,
- * and then those that have withdrawn. The order of the others is the same for all partitions, so
- * that a scan stays with the replicas that have read ahead for it. */
+ * and then those that have withdrawn or are too full for a delete. These keep listing deleted keys,
+ * which breaks every range watch. The order of the others is the same for all partitions, so that a
+ * scan stays with the replicas that have read ahead for it. */
 static unsigned choose_members(struct env *env, uint16_t partition, uint32_t able, unsigned wanted,
                                uint16_t *members)
 {
@@ -186,7 +188,9 @@ static unsigned choose_members(struct env *env, uint16_t partition, uint32_t abl
             if (rank != 0) {
                 rank |= (uint32_t)mask_has(slow, i) << 16 | (uint32_t)mask_has(avoided, i) << 17;
             }
-            rank |= (uint32_t)env->members[replicas->members[i]].is_withdrawn << 18;
+            bool is_behind = env->members[replicas->members[i]].is_withdrawn ||
+                             !disk_space_at(env, replicas->members[i], true /* deletes */);
+            rank |= (uint32_t)is_behind << 18;
             if (mask_has(able, i) && rank < best) {
                 best = rank;
                 chosen = i;
