@@ -170,7 +170,7 @@ static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16
 
 /* Choose up to `wanted` of the replicas in the mask `able`, and return their number. As with
  * snitch_choose, this node comes first and slow ones last. After them come those with slow probes,
- * and then those that have withdrawn or are too full for a delete. These keep listing deleted keys,
+ * and then those that have withdrawn or refuse repairs. These keep listing deleted keys,
  * which breaks every range watch. The order of the others is the same for all partitions, so that a
  * scan stays with the replicas that have read ahead for it. */
 static unsigned choose_members(struct env *env, uint16_t partition, uint32_t able, unsigned wanted,
@@ -189,7 +189,7 @@ static unsigned choose_members(struct env *env, uint16_t partition, uint32_t abl
                 rank |= (uint32_t)mask_has(slow, i) << 16 | (uint32_t)mask_has(avoided, i) << 17;
             }
             bool is_behind = env->members[replicas->members[i]].is_withdrawn ||
-                             !disk_space_at(env, replicas->members[i], true /* deletes */);
+                             member_refuses_repairs(env, replicas->members[i]);
             rank |= (uint32_t)is_behind << 18;
             if (mask_has(able, i) && rank < best) {
                 best = rank;

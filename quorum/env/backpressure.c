@@ -66,6 +66,14 @@ bool store_lag_is_lasting(const struct env *env)
            env->now.ns - env->store_behind_ns >= LASTING_LAG_S * NS_PER_SECOND;
 }
 
+bool member_refuses_repairs(const struct env *env, uint16_t member)
+{
+    bool is_busy = member == env->options.self ? env->write_stall == WRITE_STALL_STOPPED
+                                               : env->now.ns < env->members[member].busy_until_ns;
+
+    return is_busy || !disk_space_at(env, member, true /* deletes */);
+}
+
 bool write_stall_refuses(const struct env *env)
 {
     uint32_t delayed_max = env->config->requests_max / DELAYED_DIVISOR;

@@ -19,6 +19,9 @@ bool store_lag_is_lasting(const struct env *env);
 bool disk_space_at(const struct env *env, uint16_t member, bool deletes);
 /* Return disk_space_at for this node. */
 bool disk_space_here(const struct env *env, bool deletes);
+/* Return true if `member`, which may be this node, is known to store not even a delete, because its
+ * disk is full or its store is stalled. Its copies fall behind, and no read can repair them. */
+bool member_refuses_repairs(const struct env *env, uint16_t member);
 /* Return true if a write stall forbids coordinating a new write now. */
 bool write_stall_refuses(const struct env *env);
 /* Return true if `message` is a write, hint or read repair for which this node lacks disk space. */

@@ -41,6 +41,7 @@ struct member {
     /* The shortest one in this period and in the one before, which a pause does not lengthen. */
     uint64_t best_ping_us[2], best_since_ns;
     enum disk_space disk_space;
+    uint64_t busy_until_ns; /* It has refused a request as busy, and may do so until then. */
     struct message_trace announced; /* The trace of its next message, or zero: tracer.h. */
     char region[REGION_NAME_SIZE];  /* Empty until it is set; see member_region. */
 };

@@ -1,5 +1,6 @@
 #include "quorum/round/feedback.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 
@@ -15,6 +16,7 @@ static void observe_refusal(struct vnode_layer *layer, uint16_t from, const stru
     }
     if (reason == REFUSE_BUSY) {
         latency_busy(&member->latencies[LATENCY_READ], env->now.ns);
+        member->busy_until_ns = env->now.ns + env->config->request_timeout_ms * NS_PER_MS;
     } else if (reason == REFUSE_CATCHING_UP) {
         health_note_peer_excluded(&layer->health, message->partition, from, true);
     } else if (reason == REFUSE_DISK_FULL && member->disk_space == DISK_SPACE_OK) {
