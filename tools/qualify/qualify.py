@@ -193,7 +193,7 @@ class Qualification:
         if failures and not (0 < step.seeds_limit <= new_seeds(runs) and all(map(self.is_known_problem, failures))):
             return State.FAILED
         if new_seeds(self.latest_runs(step)) < step.seeds_min:
-            return State.INCOMPLETE
+            return State.INCOMPLETE if self.needs_seeds(step) else State.FAILED
         if step.seeds_min:
             return State.KNOWN if failures else State.PASSED
         last = runs[-1]
