@@ -337,12 +337,10 @@ struct txn_reservation txn_reservations_on_message(struct txn_reservations *rese
                                                    uint16_t from, const struct message *message)
 {
     const struct message_txn_reserve *body = &message->txn_reserve;
-    /* A member whose queue is full here can still send, but it gets no vote from this node. */
-    uint32_t hold_ms = member_is_live(reservations->env, from) ? body->hold_ms : 0;
     struct txn_reservation reservation = {.member = from,
                                           .id = message->request,
                                           .started_ms = body->started_ms,
-                                          .hold_ms = hold_ms,
+                                          .hold_ms = body->hold_ms,
                                           .hashes = body->hashes,
                                           .hashes_count = body->hashes_count,
                                           .keys_count = body->keys_count,
