@@ -170,11 +170,13 @@ static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16
 
 /* Choose up to `wanted` of the replicas in the mask `able`, and return their number. As with
  * snitch_choose, this node comes first and slow ones last. After them come those with slow probes,
- * and then those that have withdrawn or refuse repairs. These keep listing deleted keys,
- * which breaks every range watch. The order of the others is the same for all partitions, so that a
- * scan stays with the replicas that have read ahead for it. */
-static unsigned choose_members(struct env *env, uint16_t partition, uint32_t able, unsigned wanted,
-                               uint16_t *members)
+ * and then those that have withdrawn. The order of the others is the same for all partitions, so
+ * that a scan stays with the replicas that have read ahead for it.
+ *
+ * A replica that refuses repairs keeps listing deleted keys, which would break every range watch.
+ * It counts as withdrawn if the scan has one. */
+static unsigned choose_members(struct env *env, const struct list_query *query, uint16_t partition,
+                               uint32_t able, unsigned wanted, uint16_t *members)
 {
     const struct replica_list *replicas = &env->replicas[partition];
     uint32_t slow = snitch_slow_replicas(env, partition, able);
@@ -188,8 +190,9 @@ static unsigned choose_members(struct env *env, uint16_t partition, uint32_t abl
             if (rank != 0) {
                 rank |= (uint32_t)mask_has(slow, i) << 16 | (uint32_t)mask_has(avoided, i) << 17;
             }
-            bool is_behind = env->members[replicas->members[i]].is_withdrawn ||
-                             member_refuses_repairs(env, replicas->members[i]);
+            bool is_behind =
+                env->members[replicas->members[i]].is_withdrawn ||
+                (query->watch != 0 && member_refuses_repairs(env, replicas->members[i]));
             rank |= (uint32_t)is_behind << 18;
             if (mask_has(able, i) && rank < best) {
                 best = rank;
@@ -209,7 +212,8 @@ static unsigned choose_targets(struct key_scans *scans, struct scan_part *part, 
 {
     struct env *env = scans->env;
     const struct replica_list *replicas = &env->replicas[partition];
-    struct tally need = quorum_of(env, &part->request->query, partition);
+    const struct list_query *query = &part->request->query;
+    struct tally need = quorum_of(env, query, partition);
     unsigned r_new = need.needed[0], r_old = need.needed[1];
     uint32_t usable = 0, old = need.sets[1], new = need.sets[0];
 
@@ -223,15 +227,16 @@ static unsigned choose_targets(struct key_scans *scans, struct scan_part *part, 
     }
     part->joining = 0;
     if (old == 0) {
-        part->targets_count = choose_members(env, partition, usable & new, r_new, part->targets);
+        part->targets_count =
+            choose_members(env, query, partition, usable & new, r_new, part->targets);
         return r_new - part->targets_count;
     }
     unsigned both =
-        choose_members(env, partition, usable & old & new, MAX(r_old, r_new), part->targets);
+        choose_members(env, query, partition, usable & old & new, MAX(r_old, r_new), part->targets);
     unsigned missing_old = r_old - MIN(r_old, both), missing_new = r_new - MIN(r_new, both);
-    unsigned old_only =
-        choose_members(env, partition, usable & old & ~new, missing_old, part->targets + both);
-    unsigned joining = choose_members(env, partition, usable & new & ~old, missing_new,
+    unsigned old_only = choose_members(env, query, partition, usable & old & ~new, missing_old,
+                                       part->targets + both);
+    unsigned joining = choose_members(env, query, partition, usable & new & ~old, missing_new,
                                       part->targets + both + old_only);
     part->targets_count = both + old_only + joining;
     ASSERT(part->targets_count <= QUORUM_REPLICAS_MAX);
