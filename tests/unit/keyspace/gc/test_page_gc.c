@@ -741,8 +741,8 @@ static enum fate first_repairs_slowly(const struct txn_cluster *cluster, const s
     enum message_type type = e->message->type;
 
     (void)cluster;
-    if (is_about_a(e) && ((e->from == second && e->to == third) ||
-                          (e->from == first && e->to == second && type == MESSAGE_READ))) {
+    bool is_cut = type == MESSAGE_READ && (e->to == first || (e->from == first && e->to == second));
+    if (is_about_a(e) && ((e->from == second && e->to == third) || is_cut)) {
         return FATE_DROP;
     }
     bool is_slow = type == MESSAGE_REPORT || (is_about_a(e) && type == MESSAGE_REPAIR);

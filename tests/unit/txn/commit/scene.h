@@ -91,12 +91,25 @@ static inline bool covers_type(const struct rule *rule, enum message_type type)
     return (int)type < 64 ? (rule->types >> type & 1) != 0 : rule->types == ANY;
 }
 
+static inline bool covers(const struct rule *rule, enum message_type type, uint16_t from,
+                          uint16_t to)
+{
+    return covers_type(rule, type) && strchr(rule->from, 'A' + from) != NULL &&
+           strchr(rule->to, 'A' + to) != NULL;
+}
+
+/* A rule for some types of message also applies to their way through a relay. */
 static inline enum fate apply_rules(const struct txn_cluster *all, const struct envelope *e)
 {
+    const struct message_relay *relay = &e->message->relay;
+
     (void)all;
     for (const struct rule *rule = scene.rules; rule < scene.rules + scene.rules_count; rule++) {
-        if (rule->fate != FATE_DELIVER && covers_type(rule, e->message->type) &&
-            strchr(rule->from, 'A' + e->from) != NULL && strchr(rule->to, 'A' + e->to) != NULL) {
+        bool covers_inner =
+            e->message->type == MESSAGE_RELAY && rule->types != ANY &&
+            covers(rule, (enum message_type)relay->type, relay->sender, relay->receiver);
+        if (rule->fate != FATE_DELIVER &&
+            (covers(rule, e->message->type, e->from, e->to) || covers_inner)) {
             return rule->fate;
         }
     }
