@@ -154,14 +154,35 @@ static enum read_locks locks_of(const struct request *request)
     return request_reads_key(request) ? READ_AWAITS_LOCKS : READ_CHECKS_LOCKS;
 }
 
+/* Return the request of a waiter, or NULL if it has ended or restarted. */
+static struct request *request_of_waiter(struct coordinator *coordinator,
+                                         const struct lock_waiter *waiter)
+{
+    struct request *request = request_find(coordinator, waiter->id);
+
+    return request != NULL && request->state == REQUEST_AWAITING_LOCKS &&
+                   request->lock_waits_count == waiter->token
+               ? request
+               : NULL;
+}
+
+static void on_blocked(void *context, const struct lock_waiter *waiter, uint16_t partition)
+{
+    struct request *request = request_of_waiter(context, waiter);
+
+    if (request != NULL) {
+        request->result.blocking_partition = partition;
+        request_fail(context, request, OUTCOME_BLOCKED, 0, 0);
+    }
+}
+
 static void on_unlocked(void *context, const struct lock_waiter *waiter)
 {
     struct coordinator *coordinator = context;
-    struct request *request = request_find(coordinator, waiter->id);
+    struct request *request = request_of_waiter(coordinator, waiter);
 
-    if (request == NULL || request->state != REQUEST_AWAITING_LOCKS ||
-        request->lock_waits_count != waiter->token) {
-        return; /* The request has ended or restarted. */
+    if (request == NULL) {
+        return;
     }
     if (vnode_is_excluded(coordinator->vnodes, request->partition)) {
         restart_request(coordinator, request); /* The locks may have been lost. */
@@ -187,6 +208,7 @@ bool query_meets_locks(struct coordinator *coordinator, struct request *request)
     }
     if (!waits || !locks_wait(coordinator->locks, &filter,
                               (struct lock_waiter){.on_released = on_unlocked,
+                                                   .on_blocked = on_blocked,
                                                    .context = coordinator,
                                                    .member = coordinator->env->options.self,
                                                    .id = request->round.pending.id,

@@ -376,6 +376,19 @@ static void on_read_unlocked(void *context, const struct lock_waiter *waiter)
     dispatch_again(replica->env, waiter->member, waiter->message);
 }
 
+static void refuse_blocked(void *context, const struct lock_waiter *waiter, uint16_t partition)
+{
+    const struct replica *replica = context;
+    const struct message *read = waiter->message;
+
+    send_message(replica->env, waiter->member,
+                 &(struct message){.type = MESSAGE_REFUSE,
+                                   .partition = read->partition,
+                                   .request = read->request,
+                                   .read_number = read->read_number,
+                                   .refusal = {REFUSE_BLOCKED, partition}});
+}
+
 /* A read waits for the exclusive locks that it meets (rule 19 of model/txn_model.py). Return true
  * if `read` waits for locks, or has been refused because of them. The request that continues
  * ignores locks, so that later ones do not delay it. */
@@ -390,18 +403,15 @@ static bool meets_locks(struct replica *replica, uint16_t from, const struct mes
         return false;
     }
     if (locks_are_blocked(replica->locks, &filter, &blocking_partition)) {
-        send_message(replica->env, from,
-                     &(struct message){.type = MESSAGE_REFUSE,
-                                       .partition = read->partition,
-                                       .request = read->request,
-                                       .read_number = read->read_number,
-                                       .refusal = {REFUSE_BLOCKED, blocking_partition}});
+        refuse_blocked(replica, &(struct lock_waiter){.member = from, .message = read},
+                       blocking_partition);
         return true;
     }
     struct message later = *read;
     later.read.locks = READ_IGNORES_LOCKS;
     return waits && locks_wait(replica->locks, &filter,
                                (struct lock_waiter){.on_released = on_read_unlocked,
+                                                    .on_blocked = refuse_blocked,
                                                     .context = replica,
                                                     .member = from,
                                                     .id = read->request,

@@ -409,6 +409,18 @@ void locks_note_progress(struct locks *locks, struct lock_holder *holder)
     }
 }
 
+void locks_note_blocked(struct locks *locks, struct lock_holder *holder)
+{
+    ASSERT(holder->is_blocked);
+    LIST_FOR_SAFE (link, after, &holder->waits) {
+        if (CONTAINER_OF(link, struct wait, link)->waiter.on_blocked != NULL) {
+            list_remove(link);
+            list_push_back(&locks->ready, link);
+            timer_set(locks->env->timers, &locks->timer, locks->env->now.ns);
+        }
+    }
+}
+
 bool locks_is_slow_commit(const struct locks *locks, const struct lock_holder *holder)
 {
     const struct env *env = locks->env;
@@ -444,13 +456,18 @@ static void on_timer(void *context, struct timer *timer)
         struct wait *wait = CONTAINER_OF(locks->ready.next, struct wait, link);
         struct lock_holder *holder = find(locks, &wait->filter, wait->serial_max);
         list_remove(&wait->link);
-        if (holder != NULL) {
+        if (holder != NULL && !(holder->is_blocked && wait->waiter.on_blocked != NULL)) {
             list_push_back(&holder->waits, &wait->link);
             continue;
         }
         wait_unlink(locks, wait);
         uint64_t outer = tracer_resume(&locks->env->tracer, wait->span);
-        wait->waiter.on_released(wait->waiter.context, &wait->waiter);
+        if (holder != NULL) {
+            wait->waiter.on_blocked(wait->waiter.context, &wait->waiter,
+                                    holder->blocking_partition);
+        } else {
+            wait->waiter.on_released(wait->waiter.context, &wait->waiter);
+        }
         tracer_leave(&locks->env->tracer, outer);
         wait_free(wait);
     }

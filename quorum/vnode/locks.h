@@ -80,6 +80,8 @@ struct lock_filter {
 /* `on_released` is called once, from a timer, with `context` and the waiter itself. */
 struct lock_waiter {
     void (*on_released)(void *context, const struct lock_waiter *waiter);
+    /* If not NULL, this ends the wait for a lock that is blocked for lack of `partition`. */
+    void (*on_blocked)(void *context, const struct lock_waiter *waiter, uint16_t partition);
     void *context;
     /* The request that waits, and gets the reports of progress. QUORUM_MEMBER_NONE is this node. */
     uint16_t member;
@@ -119,6 +121,8 @@ void locks_drop(struct locks *locks, struct lock_holder *holder, const struct lo
 /* Record that the attempt of `holder` has taken a step toward the release of its locks. A step
  * that can repeat without end must not be recorded. */
 void locks_note_progress(struct locks *locks, struct lock_holder *holder);
+/* Have the waiters of `holder`, which is blocked, called if they have `on_blocked`. */
+void locks_note_blocked(struct locks *locks, struct lock_holder *holder);
 /* Return true if a request that had waited for `holder` would have got a report of progress within
  * its timeout. */
 bool locks_is_slow_commit(const struct locks *locks, const struct lock_holder *holder);

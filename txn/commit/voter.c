@@ -417,7 +417,9 @@ static bool has_silent_replica(const struct env *env, uint16_t partition)
 }
 
 /* Mark the locks of an undecided entry as blocked if one of its partitions has no quorum, and clear
- * the mark otherwise. A request does not wait for a blocked lock. */
+ * the mark otherwise. A request does not wait for a blocked lock. It keeps waiting for one that
+ * will soon be blocked or released, so that it gets its result, or else an error that names the
+ * cause. */
 static void note_blocked(struct txn_voter *voter, struct entry *entry)
 {
     uint64_t age_ms = (voter->env->now.ns - entry->holder.since_ns) / NS_PER_MS;
@@ -430,9 +432,13 @@ static void note_blocked(struct txn_voter *voter, struct entry *entry)
     const struct attempt_header header = entry->decoded;
     for (unsigned i = 0; i < header.groups_count && !entry->holder.is_blocked; i++) {
         uint16_t partition = entry->holder.blocking_partition = header.groups[i].partition;
+        if (vnode_has_quorum(&voter->layer->vnodes, partition)) {
+            continue;
+        }
         entry->holder.is_blocked =
-            !vnode_has_quorum(&voter->layer->vnodes, partition) &&
-            (age_ms >= BLOCKED_BY_SILENT_AFTER_MS || !has_silent_replica(voter->env, partition));
+            age_ms >= BLOCKED_BY_SILENT_AFTER_MS || !has_silent_replica(voter->env, partition);
+        (entry->holder.is_blocked ? locks_note_blocked : locks_note_progress)(&voter->layer->locks,
+                                                                              &entry->holder);
     }
 }
 
