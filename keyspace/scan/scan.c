@@ -190,9 +190,9 @@ static unsigned choose_members(struct env *env, const struct list_query *query, 
             if (rank != 0) {
                 rank |= (uint32_t)mask_has(slow, i) << 16 | (uint32_t)mask_has(avoided, i) << 17;
             }
-            bool is_behind =
-                env->members[replicas->members[i]].is_withdrawn ||
-                (query->watch != 0 && member_refuses_repairs(env, replicas->members[i]));
+            bool is_behind = env->members[replicas->members[i]].is_withdrawn ||
+                             (query->watch != 0 && !MUTANT(full_replica_scanned) &&
+                              member_refuses_repairs(env, replicas->members[i]));
             rank |= (uint32_t)is_behind << 18;
             if (mask_has(able, i) && rank < best) {
                 best = rank;

@@ -110,6 +110,11 @@
     X(all_hung_nodes_withdraw, 0, "a node withdraws only if a partner has a better disk")          \
     X(cut_link_not_reported, 0, "a member reports the partners that it cannot reach")              \
     X(hung_voter_awaited, 18, "an attempt with a spare voter does not wait for a hung one")        \
+    X(stalled_replica_read, 18, "a transaction reads at a replica that takes repairs")             \
+    X(attempt_never_patient, 18, "an attempt waits for a voter that the last one lacked")          \
+    X(useless_reservation_kept, 18, "a useless reservation lets transactions pass")                \
+    X(full_replica_scanned, 18, "a transaction scans at replicas that take repairs")               \
+    X(peer_refuses_for_space, 18, "a peer that lacks disk space returns the job")                  \
     X(minority_reason_reported, 18, "the refusal of a voter that is not needed is no error")       \
     X(hung_voter_always_asked, 18, "a voter that confirms no outcomes is no longer asked")         \
     X(standby_counts_as_yes, 3, "a voter that a read has not asked counts in no quorum")           \

@@ -328,7 +328,7 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
      * stall, the read must fail, so that the caller asks another replica. */
     const struct op op = {.kind = OP_GET,
                           .compares = true,
-                          .is_local = true,
+                          .is_local = !MUTANT(stalled_replica_read),
                           .omitted_size_min = 1,
                           .relay = from,
                           .relay_reaches = has_same_replicas ? message->txn_read.reachable : 0,
