@@ -147,7 +147,8 @@ static void watch_slow_nodes(struct sim *sim, unsigned publisher)
     for (unsigned i = 0; sim->swarm.link_bytes_per_s > 0 && i < sim->swarm.shape.nodes; i++) {
         if (sim->nodes[publisher].core->barriers.peers[i].is_slow ||
             was_silenced(sim, publisher, i)) {
-            messages->connections[2 * i].unawaited = messages->acknowledged[RELAY];
+            messages->connections[2 * i].unawaited =
+                messages->acknowledged[RELAY] + messages->is_relaying;
         }
     }
 }
@@ -177,6 +178,9 @@ static void run_step(struct sim *sim, struct sim_event *event)
             connect_one(sim, i);
         } else if (!is_subscriber(sim, i) && connection->awaited == 0) {
             publish(sim, i);
+            if (connection->series == RELAY) { /* A node may recover before the reply. */
+                watch_slow_nodes(sim, i / 2);
+            }
         }
     }
     sim_after(sim, event, around(&messages->prng, STEP_MS * NS_PER_MS * sim->swarm.shape.nodes));
