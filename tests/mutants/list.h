@@ -74,6 +74,8 @@
     X(pipeline_runs_plain, 3,                                                                      \
       "the plain commands of a pipeline run as transactions of its stream")                        \
     X(postponed_call_overtaken, 3, "no request starts before the calls that were postponed")       \
+    X(half_keeps_all_keys, 18, "each half of a pipeline declares only its own keys")               \
+    X(write_fails_its_readers, 18, "the readers of a batch run again without its refused writes")  \
     X(key_fails_its_pipeline, 18, "only the commands that need an unavailable key fail")           \
     X(disputed_expiry_is_conflict, 0, "a transaction on a disputed expiry holds up no other")      \
     /* Scans. */                                                                                   \

@@ -127,15 +127,13 @@ static struct txn_key *declare_key(struct txn_job *job, struct bytes key)
 void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter)
 {
     uint32_t known_count = job->keys_count;
+    struct bytes *keys = ARENA_ARRAY(&job->arena, struct bytes, request->keys_count);
 
     ASSERT(!job->sealed);
     job->read_only = job->read_only || job->programs_count == 0;
     for (uint32_t i = 0; i < request->keys_count; i++) {
-        struct txn_key *key = find_key(job, known_count, request->keys[i]);
-        if (key == NULL) {
-            key = declare_key(job, request->keys[i]);
-        }
-        key->is_plain = key->is_plain || !request->has_script;
+        const struct txn_key *key = find_key(job, known_count, request->keys[i]);
+        keys[i] = (key != NULL ? key : declare_key(job, request->keys[i]))->key;
     }
     if (request->token.id.size > 0) {
         add_token_keys(job, &request->token);
@@ -148,14 +146,18 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     job->output_max = request->output_max;
     add_program(job, request->program, request->token, waiter);
-    job->programs[job->programs_count - 1].cutoff = request->cutoff;
-    job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
-    job->programs[job->programs_count - 1].has_script = request->has_script;
+    struct txn_program *program = &job->programs[job->programs_count - 1];
+    program->keys = keys;
+    program->keys_count = request->keys_count;
+    program->job_keys_count = job->keys_count;
+    program->cutoff = request->cutoff;
+    program->reports_batch = request->reports_batch;
+    program->has_script = request->has_script;
     if (request->splices == NULL) {
         return;
     }
     for (uint32_t i = 0; i < request->splices->count; i++) {
-        splices_add(&job->programs[job->programs_count - 1].splices, request->splices->items[i]);
+        splices_add(&program->splices, request->splices->items[i]);
         job->size += request->splices->items[i].bytes.size;
     }
 }
@@ -170,6 +172,8 @@ static void copy_program(struct txn_job *rest, const struct txn_job *job,
 {
     const struct txn_request request = {.program = program->code,
                                         .splices = &program->splices,
+                                        .keys = program->keys,
+                                        .keys_count = program->keys_count,
                                         .token = program->token,
                                         .output_max = job->output_max,
                                         .cutoff = program->cutoff,
@@ -192,9 +196,6 @@ struct txn_job *txn_job_halve(struct txn_job *job)
     for (uint32_t i = kept_count; i < job->programs_count; i++) {
         copy_program(rest, job, &job->programs[i]);
     }
-    for (uint32_t i = 0; i < job->keys_count; i++) {
-        declare_key(rest, job->keys[i].key)->is_plain = job->keys[i].is_plain;
-    }
     rest->claim.budget = job->claim.budget;
     if (txn_job_claim(rest, 0) != OUTCOME_DONE) {
         txn_job_free(rest);
@@ -206,6 +207,9 @@ struct txn_job *txn_job_halve(struct txn_job *job)
     rest->has_fixed_deadline = job->has_fixed_deadline;
     while (job->programs_count > kept_count) {
         splices_release(&job->programs[--job->programs_count].splices);
+    }
+    if (!MUTANT(half_keeps_all_keys)) {
+        job->keys_count = job->programs[kept_count - 1].job_keys_count;
     }
     job->has_script = false;
     for (uint32_t i = 0; i < kept_count; i++) {
@@ -235,11 +239,6 @@ struct txn_job *txn_job_split(struct txn_job *job)
     }
     if (rest != NULL) {
         rest->has_fixed_deadline = job->has_fixed_deadline;
-        for (uint32_t i = 0; i < job->keys_count; i++) {
-            if (job->keys[i].is_plain) {
-                (void)declare_key(rest, job->keys[i].key);
-            }
-        }
     }
     return rest;
 }

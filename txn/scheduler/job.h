@@ -25,18 +25,20 @@ struct txn_batch;
 struct txn_key {
     struct bytes key;
     uint64_t hash; /* hash_xxh3 of the key, which is the same on every node. */
-    bool is_plain; /* A program without a script has declared it. Known only at the origin. */
 };
 
 struct txn_program {
     struct bytes code;
     struct txn_token token;
     struct splices splices; /* Of `code`. */
-    struct callback waiter; /* Empty in a job from a peer. */
-    struct cutoff *cutoff;  /* txn_request.cutoff. NULL in a job from a peer. */
-    bool reports_batch;     /* txn_request.reports_batch, until the waiter has been told. */
-    bool has_script;        /* txn_request.has_script. Known only at the origin. */
-    bool has_moved;         /* The waiter has its result, or gets it from another job. */
+    struct bytes *keys;     /* Those that it has declared. Known only at the origin. */
+    uint32_t keys_count;
+    uint32_t job_keys_count; /* How many keys the job had when this was its last program. */
+    struct callback waiter;  /* Empty in a job from a peer. */
+    struct cutoff *cutoff;   /* txn_request.cutoff. NULL in a job from a peer. */
+    bool reports_batch;      /* txn_request.reports_batch, until the waiter has been told. */
+    bool has_script;         /* txn_request.has_script. Known only at the origin. */
+    bool has_moved;          /* The waiter has its result, or gets it from another job. */
 
     /* The result of the latest execution. */
     enum outcome outcome;
@@ -152,9 +154,9 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
  * new job, and return it. Return NULL if there is none. A program stays if it or a later one may
  * have taken effect, because it could not run again in its place. */
 struct txn_job *txn_job_split(struct txn_job *job);
-/* Move the later half of the programs to a new job with the same keys, which the caller owns. `job`
- * is of this node, has several programs, and is neither running nor in doubt. Return NULL, and
- * change nothing, if the new job gets no memory. */
+/* Move the later half of the programs to a new job, which the caller owns. Each half keeps only its
+ * own keys. `job` is of this node, has several programs, and is neither running nor in doubt.
+ * Return NULL, and change nothing, if the new job gets no memory. */
 struct txn_job *txn_job_halve(struct txn_job *job);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);

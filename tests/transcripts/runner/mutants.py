@@ -96,6 +96,8 @@ KILLED_BY = {
     "pipeline_ignores_order": "one_of_two_clients_sees_the_other",
     "pipeline_runs_plain": "a_read_does_not_overtake_a_read",
     "postponed_call_overtaken": "no_command_overtakes_a_postponed_one",
+    "half_keeps_all_keys": "a_halved_pipeline_is_not_blamed_for_the_other_half",
+    "write_fails_its_readers": "a_read_of_a_full_partition_outlives_a_write_to_another",
     "key_fails_its_pipeline": "keys_without_a_quorum_fail_by_themselves",
     "disputed_expiry_is_conflict": "a_command_leaves_a_batch_that_cannot_commit",
     "scan_ahead_ignores_writes": "a_write_outdates_the_keys_read_ahead",
