@@ -79,10 +79,30 @@ def restart(node):
     node.wait_serving()
 
 
-def wait_for_records(receiver):
+def wait_for_records(receiver, unless=lambda: False):
+    wanted = number(receiver, "transfer_batches_received") + CHUNKS
     wait_until(
-        lambda: number(receiver, "transfer_batches_received") >= CHUNKS, f"{receiver.name} gets records", MOVED_S
+        lambda: unless() or number(receiver, "transfer_batches_received") >= wanted,
+        f"{receiver.name} gets records",
+        MOVED_S,
     )
+
+
+def kill_senders(test, receiver):
+    """Restart the nodes that are sending, until the receiver has given up a fill.
+
+    A sender may serve a merge instead, because a partition is merged if no source offers a fill when it is asked."""
+
+    def has_given_up():
+        return number(receiver, "fills_failed") > 0
+
+    while not has_given_up():
+        sent = {node: number(node, "transfer_bytes_sent") for node in test.cluster if node is not receiver}
+        wait_for_records(receiver, unless=has_given_up)
+        test.load.wait_for_writes(10)
+        for node in sent:
+            if not has_given_up() and number(node, "transfer_bytes_sent") > sent[node]:
+                restart(node)
 
 
 def interrupt_and_finish(test, receiver):
@@ -91,11 +111,7 @@ def interrupt_and_finish(test, receiver):
     wait_for_records(receiver)
     receiver.kill()
     receiver.start()
-    sent = {node: number(node, "transfer_bytes_sent") for node in cluster if node is not receiver}
-    wait_for_records(receiver)
-    test.load.wait_for_writes(10)
-    restart(max(sent, key=lambda node: number(node, "transfer_bytes_sent") - sent[node]))
-    wait_until(lambda: number(receiver, "fills_failed") > 0, "a fill is given up", MOVED_S)
+    kill_senders(test, receiver)
     test.load.wait_for_writes(10)
     set_rate(cluster, FAST)
 
