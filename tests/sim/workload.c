@@ -185,6 +185,7 @@ void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored
     bool is_collection = key_is_page(stored) || key_database(stored) == collections_database(sim);
 
     excuses_note_lasting(sim, EXCUSE_RECORD_LOST, subject_of_record(sim, stored));
+    excuses_note_lasting(sim, EXCUSE_LOSS_UNJUDGED, subject_of_record(sim, stored));
     if (is_collection && !others_keep(sim, node, &(struct sim_key){0}, stored)) {
         excuses_note_lasting(sim, EXCUSE_LAST_WRITE_MISSED, collections_subject(sim));
     }

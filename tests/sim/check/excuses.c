@@ -23,6 +23,7 @@ enum {
     CONTEXT_AHEAD_MS = 3600 * 1000, /* A node accepts a context that is this far ahead. */
     SWEEP_MS = 2000,                /* A node deletes a value this soon after it may. */
     POLLING_MS = 30000,             /* The check of an idle cluster outwaits a shorter deferral. */
+    COMPARISON_MS = 60000,          /* The check of convergence outwaits a smaller lead. */
     REPEATED_IN_A_ROW = 3,          /* A stale copy is too rare to delay so many transactions. */
 };
 
@@ -174,6 +175,14 @@ static bool is_deferred_for_long(const struct sim *sim, const struct anomaly *an
     return sim->is_overdue && is_between_clocks(sim, anomaly);
 }
 
+/* Return whether some clock is or was so far ahead that the comparison still waits for expiries. */
+static bool is_comparison_deferred(const struct sim *sim, const struct anomaly *anomaly)
+{
+    (void)anomaly;
+    return sim->is_overdue &&
+           SPREAD(sim, hybrid_ms).high_ms - SPREAD(sim, deletion_ms).low_ms > COMPARISON_MS;
+}
+
 /* -- The table. The comment of a row gives its cause. */
 
 #define ERRORS "clients/errors.md"
@@ -287,6 +296,10 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
                             "A single record that vanishes from an intact file is found by a "
                             "request for its key, by a partition transfer, or by the next scrub, "
                             "but not by a restart."},
+    /* A disk has silently lost the record, and a clock is more than COMPARISON_MS ahead. */
+    [EXCUSE_LOSS_UNJUDGED] = {"loss_unjudged", ANOMALY_EXPIRED_COPY, SCOPE_KEY, false,
+                              is_comparison_deferred, FAILURE_MODES,
+                              "A clock that is or was ahead delays that by its lead"},
     /* A disk has replaced the record by an earlier one. */
     [EXCUSE_RECORD_OUTDATED] = {"record_outdated", ANOMALY_CHANGED_RECORD, SCOPE_KEY, false, NULL,
                                 GUARANTEES,
