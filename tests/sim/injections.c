@@ -8,6 +8,7 @@
 
 #include "base/time_units.h"
 #include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
 #include "quorum/record/key.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/backups.h"
@@ -33,6 +34,7 @@ struct example {
     enum command_kind command;
     const char *error;
     int64_t expires_in_ms;
+    int64_t lead_ms;      /* Of the hybrid clock of NODE. */
     unsigned slow_before; /* The transactions that have just been slow too. */
     bool is_early;        /* The time limit for convergence has not passed. */
 };
@@ -51,6 +53,8 @@ static const struct example EXAMPLES[EXCUSES_COUNT][2] = {
     [EXCUSE_TRANSACTION_REPEATED] = {{0}, {.slow_before = 2}},
     [EXCUSE_TIME_LEAPS] = {{.error = "UNCERTAIN"}},
     [EXCUSE_EXPIRY_DISPUTED] = {{KEY_EXPIRY, .error = DISPUTED}, {KEY_PLAIN, .error = DISPUTED}},
+    [EXCUSE_LOSS_UNJUDGED] = {{.expires_in_ms = 600000, .lead_ms = 65000},
+                              {.expires_in_ms = 600000, .lead_ms = 55000}},
     [EXCUSE_DELETION_SKEWED] = {{0}, {.expires_in_ms = 60000}},
     [EXCUSE_DELETION_DEFERRED] = {{0}, {.is_early = true}},
 };
@@ -256,6 +260,9 @@ static void inject_expired(struct sim *sim, struct sim_key *key, const struct ex
     struct buf record, changed;
     struct object object;
 
+    hlc_observe((struct env *)state_env(sim, NODE),
+                (uint64_t)(node_wall_ms(sim, NODE) + example->lead_ms) << 16);
+    excuses_observe(sim, NODE);
     buf_init(&record, SIZE_MAX);
     buf_init(&changed, SIZE_MAX);
     for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
