@@ -385,6 +385,7 @@ struct subject subject_of_command(const struct sim *sim, const struct command *c
     if (command->has_token) {
         return subject;
     }
+    subject.partitions = command->padding_partitions;
     if (command->kind == COMMAND_CONVERGENT && command->is_regional) {
         const char *name = convergent_key_name(sim, command->keys[0]);
         subject.partitions = subject_of_name(sim, name).partitions;

@@ -171,10 +171,12 @@ static struct padding padding_of(const struct sim *sim, const struct command *co
     return padding;
 }
 
-static void queue_padding(struct sim *sim, struct sim_client *client, struct padding padding)
+/* Return the mask of the partitions that the padding needs. */
+static uint32_t queue_padding(struct sim *sim, struct sim_client *client, struct padding padding)
 {
     const struct command queued = {.kind = COMMAND_QUEUED};
     size_t count = 1 + 2 * (size_t)padding.keys_count;
+    uint32_t partitions = 0;
     struct arena arena;
 
     arena_init(&arena, 4096);
@@ -185,7 +187,9 @@ static void queue_padding(struct sim *sim, struct sim_client *client, struct pad
     struct bytes *args = ARENA_ARRAY(&arena, struct bytes, count);
     args[0] = BYTES_LITERAL("MSET");
     for (unsigned i = 0; i < padding.keys_count; i++) {
-        args[1 + 2 * i] = bytes_of(arena_printf(&arena, "%u:%u", padding.name, i));
+        const char *name = arena_printf(&arena, "%u:%u", padding.name, i);
+        partitions |= subject_of_name(sim, name).partitions;
+        args[1 + 2 * i] = bytes_of(name);
         args[2 + 2 * i] = value;
     }
     client_send(sim, client, &queued, select, ARRAY_COUNT(select));
@@ -193,6 +197,7 @@ static void queue_padding(struct sim *sim, struct sim_client *client, struct pad
     select[1] = bytes_of(arena_printf(&arena, "%u", client->database));
     client_send(sim, client, &queued, select, ARRAY_COUNT(select));
     arena_release(&arena);
+    return partitions;
 }
 
 /* Send the operations of the transaction of `command`, other than its watched reads. */
@@ -226,8 +231,7 @@ static void send_ops(struct sim *sim, struct sim_client *client, const struct co
     }
     struct command sent = *command;
     if (form == FORM_MULTI && padding_of(sim, command).keys_count > 0) {
-        queue_padding(sim, client, padding_of(sim, command));
-        sent.is_padded = true;
+        sent.padding_partitions = queue_padding(sim, client, padding_of(sim, command));
     }
     client_send(sim, client, &sent, words.items, words.count);
 }
@@ -393,7 +397,7 @@ static bool lists_done(struct sim *sim, const struct sim_client *client,
         return true;
     }
     bool is_mset = command->kind == COMMAND_LIST_MANY && txn->ops[0].kind == SERIAL_REPLACE;
-    uint32_t padding_count = command->is_padded ? PADDING_COMMANDS : 0;
+    uint32_t padding_count = command->padding_partitions != 0 ? PADDING_COMMANDS : 0;
     if (is_array != (command->kind != COMMAND_LIST_ONE && !is_mset) ||
         (is_array && reply->items_count != txn->ops_count - command->marker + padding_count)) {
         return false;

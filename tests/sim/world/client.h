@@ -76,7 +76,7 @@ struct command {
     uint64_t marker;                 /* The number to echo, or the kind of a TTL command. */
     bool must_fail;                  /* An -ERR reply is expected. */
     bool has_token;                  /* The request may be repeated. */
-    bool is_padded;                  /* COMMAND_LIST_EXEC: it writes further keys. */
+    uint32_t padding_partitions;     /* COMMAND_LIST_EXEC: the mask of those of its further keys. */
     bool is_transaction;             /* Only for COMMAND_TIMED. */
     bool is_regional;                /* The request must not wait for another region. */
     bool is_unrepeatable;   /* COMMAND_OTHER: a causal write, or one of a `quorum` database. */
