@@ -188,7 +188,8 @@ static uint64_t next_check_ns(const struct forward *forward, uint16_t member)
     uint64_t waited_ns = env->now.ns - forward->sent_ns, at_ns = UINT64_MAX;
 
     if (forward->plan.hedges) { /* The member needs a round trip too. */
-        return !forward->hedged ? env->now.ns + 2 * snitch_hedge_delay_ns(env, member) : UINT64_MAX;
+        bool has_enough = 2 * forward->targets_count > env->replicas[forward->plan.partition].count;
+        return has_enough ? UINT64_MAX : env->now.ns + 2 * snitch_hedge_delay_ns(env, member);
     }
     if (member != env->options.self) {
         at_ns = snitch_next_probe_ns(env, forward->sent_ns);
@@ -266,8 +267,9 @@ static bool has_busy_link(const struct env *env, uint16_t member)
     return io->link_is_busy != NULL && io->link_is_busy(io->context, member);
 }
 
-/* A request that hedges does so once, as soon as it takes longer than most. Any other request
- * may be large or may wait in a queue, so its own duration only prompts a probe of the replicas. */
+/* A request that hedges does so whenever its latest member takes longer than most, until a majority
+ * of the replicas has it. One of those is healthy if a quorum is. Any other request may be large or
+ * may wait in a queue, so its own duration only prompts a probe of the replicas. */
 static void on_wake(struct pending_request *request)
 {
     struct forward *forward = forward_of(request);
@@ -299,7 +301,6 @@ static void on_wake(struct pending_request *request)
         hedges = leaves_rack(forward, latest, next) || snitch_may_hedge(env, half_ns, &at_ns);
     }
     if (hedges) {
-        forward->hedged = true;
         trace_scope_mark(&request->trace, "hedge");
         send_to(forward, next);
     } else {
@@ -455,7 +456,7 @@ static void add(struct forward *forward, uint64_t deadline_ns)
 {
     forward->targets_count = 0;
     forward->tried = 0;
-    forward->hedged = forward->awaits_epoch = forward->has_lost_target = false;
+    forward->awaits_epoch = forward->has_lost_target = false;
     pending_add(forward->vnodes->env, &forward->pending, &FORWARD, NULL, deadline_ns);
     trace_scope_stage(&forward->pending.trace, forward->name != NULL ? forward->name : "forward");
 }

@@ -22,8 +22,8 @@
 struct forward;
 struct vnodes;
 
-/* The most members that work on one repeatable request at a time. */
-enum { FORWARD_TARGETS_MAX = 4 };
+/* The most members that work on one repeatable request at a time: a majority of the largest N. */
+enum { FORWARD_TARGETS_MAX = 5 };
 
 /* Which of several suitable replicas gets a request. The replicas in this node's region come before
  * all others. Among them, those in its rack come first unless they are slow. */
@@ -100,7 +100,7 @@ struct forward {
     uint16_t targets[FORWARD_TARGETS_MAX]; /* The members whose answers are awaited. */
     uint16_t targets_count;
     uint32_t tried; /* The replicas that have had the request in this epoch. */
-    bool hedged, awaits_epoch;
+    bool awaits_epoch;
     bool has_lost_target; /* The answer of a member that has the request is no longer awaited. */
     uint64_t epoch;       /* No target was sent the request in an earlier epoch. */
     uint64_t sent_ns;     /* Of the latest target. */
