@@ -75,7 +75,8 @@ static const unsigned TRANSITIONS[] = {
  *     HAS_YES           It has told the recovery that its vote was yes.
  *     HAS_PROMISED      It has promised the current ballot.
  *     HAS_ACKNOWLEDGED  It has accepted the proposal, or in SPREADING confirmed the outcome.
- *     MAY_ISSUE         The coordinator has its yes to all parts, so it can issue dots. */
+ *     MAY_ISSUE         The coordinator has its yes to all parts, so it can issue dots.
+ *     HAS_MISSED_ROUND  A round of the recovery has ended without its promise or acceptance. */
 enum {
     IS_ABSENT = 1,
     HAS_YES = 2,
@@ -83,6 +84,7 @@ enum {
     HAS_ACKNOWLEDGED = 8,
     MAY_ISSUE = 16,
     IS_CHARGED = 32, /* The attempt is counted in the voter's `unconfirmed_size`. */
+    HAS_MISSED_ROUND = 64,
 };
 
 /* The state of one round of a recovery, which has a ballot above 0. */
@@ -165,8 +167,17 @@ static void send_to(struct txn_decisions *decisions, uint16_t member, struct mes
     }
 }
 
-/* Send a message to `member`. If the round has a relay and the member answers no probes, send a
- * copy through the relay too. */
+/* The probes alone can miss a cut link, because they do not count while its window is full. */
+static bool may_be_cut_off(const struct txn_decision *decision, uint16_t member)
+{
+    int voter = attempt_voter_index(&decision->header, member);
+
+    return snitch_is_unresponsive(decision->all->env, member) ||
+           (voter >= 0 && (decision->flags[voter] & HAS_MISSED_ROUND) != 0);
+}
+
+/* Send a message to `member`. If the round has a relay and the member may be cut off, send a copy
+ * through the relay too. */
 static void send_in_round(const struct txn_decision *decision, uint16_t member,
                           struct message message)
 {
@@ -174,7 +185,7 @@ static void send_in_round(const struct txn_decision *decision, uint16_t member,
     uint16_t relay = decision->recovery != NULL ? decision->recovery->relay : QUORUM_MEMBER_NONE;
 
     if (is_live(env, relay) && member != relay && member < env->options.members_count &&
-        snitch_is_unresponsive(env, member)) {
+        may_be_cut_off(decision, member)) {
         send_through_relay(env, relay, member, &message);
     }
     send_to(decision->all, member, message);
@@ -250,7 +261,7 @@ static void enter(struct txn_decision *decision, enum phase phase, uint8_t kept_
     decision->phase = phase;
     decision->is_outbid = false;
     for (unsigned i = 0; i < decision->header.voters_count; i++) {
-        decision->flags[i] &= kept_flags | MAY_ISSUE;
+        decision->flags[i] &= kept_flags | MAY_ISSUE | HAS_MISSED_ROUND;
     }
 }
 
@@ -732,6 +743,12 @@ static void inquire(struct txn_decision *decision)
     struct env *env = decision->all->env;
     uint64_t previous = decision->ballot;
 
+    for (unsigned i = 0; previous > 0 && i < decision->header.voters_count; i++) {
+        if (decision->phase != PAUSED && decision->header.voters[i].member != env->options.self &&
+            (decision->flags[i] & (HAS_PROMISED | HAS_ACKNOWLEDGED)) == 0) {
+            decision->flags[i] |= HAS_MISSED_ROUND;
+        }
+    }
     enter(decision, INQUIRING, 0);
     decision->ballot = decision->highest_ballot =
         ((decision->highest_ballot >> BALLOT_MEMBER_BITS) + 1) << BALLOT_MEMBER_BITS |
