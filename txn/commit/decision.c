@@ -873,7 +873,8 @@ static void on_promise(struct txn_decision *decision, uint16_t from, int voter,
         decision->known = promise->outcome;
         return;
     }
-    decision->is_outbid |= is_voter && !promise->is_granted;
+    /* A voter refuses the second copy of an INQUIRE that has also come through the relay. */
+    decision->is_outbid |= is_voter && promise->promised > decision->ballot;
     if (decision->phase != INQUIRING) {
         return;
     }
