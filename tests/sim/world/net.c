@@ -2,6 +2,7 @@
 
 #include "base/coverage.h"
 #include "base/time_units.h"
+#include "node/wiring.h"
 #include "tests/sim/check/refusals.h"
 #include "tests/sim/sim.h"
 
@@ -1032,8 +1033,13 @@ bool net_clients_quiet(const struct sim *sim)
     LIST_FOR (item, &sim->net.conns) {
         const struct sim_conn *conn = CONTAINER_OF(item, struct sim_conn, link);
         const struct sim_end *node = &conn->ends[1];
-        if (conn->ends[0].is_client && (node->open || node->opening) &&
-            stream_left(&conn->streams[0]) > 0) {
+        if (!conn->ends[0].is_client || !(node->open || node->opening)) {
+            continue;
+        }
+        const struct node *core = sim->nodes[node->index].core;
+        bool may_be_held =
+            !conn->ends[0].open && !conn->silent && core != NULL && core->env.state != NODE_SERVING;
+        if (stream_left(&conn->streams[0]) > 0 || may_be_held) {
             return false;
         }
     }

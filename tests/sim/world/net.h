@@ -86,5 +86,6 @@ void net_half_open_one(struct sim *sim);
 
 /* Stall one direction of a random connection between nodes until `until_ns`. */
 void net_stall_one(struct sim *sim, uint64_t until_ns);
-/* Return whether no client bytes are in flight to any node, including those of closed clients. */
+/* Return whether no client bytes are in flight to any node, including those of closed clients, and
+ * no starting node may be holding the commands of a closed client. */
 bool net_clients_quiet(const struct sim *sim);
