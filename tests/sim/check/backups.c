@@ -377,8 +377,12 @@ static void note_transferred(struct sim_backups *backups, unsigned holder, struc
             lacks_node |= backups->sources[node].records.size == 0;
             if (backups->sources[node].records.size > 0) {
                 const struct keyspace *keyspace = node_keyspace(sim->nodes[node].core);
-                is_applied |=
+                bool has_dot =
                     dotset_has(keyspace_dotset(keyspace, partition), object.versions[i].dot);
+                /* A backup does not read the former copy of a replica that is leaving. */
+                bool is_replica = state_env(sim, node)->replicas[partition].self >= 0;
+                is_applied |= has_dot && is_replica;
+                lacks_node |= has_dot && !is_replica;
                 is_transferred |= node == holder &&
                                   keyspace_transfer_reason(keyspace, partition) != TRANSFER_NONE;
             }
