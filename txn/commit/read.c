@@ -341,6 +341,18 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
 
 /* -- The interface. */
 
+/* Return the best replica after the one that `plan` chooses, or QUORUM_MEMBER_NONE. */
+static uint16_t second_choice(struct txn_protocol *protocol, struct forward_plan plan)
+{
+    uint16_t first = forward_choose(protocol->vnodes, &plan);
+
+    if (first == QUORUM_MEMBER_NONE) {
+        return first;
+    }
+    plan.excluded = mask_of((unsigned)replica_index(protocol->env, plan.partition, first));
+    return forward_choose(protocol->vnodes, &plan);
+}
+
 static void start(struct txn_protocol *protocol, struct bytes key, bool wants_latest,
                   struct txn_range range, uint64_t deadline_ns, struct txn_read_waiter waiter)
 {
@@ -368,7 +380,10 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
         .range = range,
         .waiter = waiter};
     protocol->reads_count++;
-    forward_start(&read->forward, QUORUM_MEMBER_NONE, deadline_ns);
+    forward_start(&read->forward,
+                  waiter.wants_other ? second_choice(protocol, read->forward.plan)
+                                     : QUORUM_MEMBER_NONE,
+                  deadline_ns);
 }
 
 /* Most keys are local, cached and not locked, and need no request. */

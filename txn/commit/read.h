@@ -29,6 +29,7 @@ struct txn_read_waiter {
     /* 0, or the id of a request that waits for this read. The reports of progress that extend the
      * read's timeout are passed on to that request (pending_on_transit). */
     uint64_t parent;
+    bool wants_other; /* The usual replica is not asked first, if there is another. */
 };
 
 /* Read one replica's copy of `key` (as key_encode makes it), which may be stale. The copy is the

@@ -26,6 +26,9 @@ enum {
     /* A conflict names only some of the stale keys. If reading those again has not helped, this
      * node's copies are behind, and all keys are read through a quorum. */
     LATEST_AFTER_CONFLICTS = 2,
+    /* A replica may have collected a tombstone that the other voters insist on, so its quorum reads
+     * never satisfy them. One attempt in so many therefore reads at another replica. */
+    ELSEWHERE_EVERY_CONFLICTS = 6,
     /* An attempt that takes this long is too expensive to be repeated without a reservation. */
     SLOW_ATTEMPT_MS = 100,
     /* So many slow attempts do not count toward the deadlines: one before the reservation, and two
