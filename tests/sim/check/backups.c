@@ -526,7 +526,7 @@ static bool has_quorums(const struct snapshot_sources *sources)
 }
 
 /* Return whether the copies of `partition` include a quorum, without the sources that have failed
- * and without those whose record of `key` is corrupt. An empty key names no record. */
+ * and without those whose record of `key` is corrupt or lost. An empty key names no record. */
 static bool is_readable(struct sim_backups *backups, const struct snapshot_sources *sources,
                         uint16_t partition, struct bytes key)
 {
@@ -534,8 +534,13 @@ static bool is_readable(struct sim_backups *backups, const struct snapshot_sourc
 
     for (unsigned i = 0; i < copies.count; i++) {
         unsigned node = copies.items[i].source;
-        copies.items[i].is_failed = backups->sources[node].has_failed ||
-                                    !read_stored(backups, node, key, &(struct object){0});
+        struct object object;
+        bool is_corrupt = !read_stored(backups, node, key, &object);
+        /* Excuse: A backup may count a silently lost record like a corrupt one. It notices the loss
+         * if a locked write keeps the value of that record. */
+        bool is_lost = !is_corrupt && key.size > 0 && object_is_empty(&object) &&
+                       mask_has(backups->sim->damage.lost_slots[key_slot(key)], node);
+        copies.items[i].is_failed = backups->sources[node].has_failed || is_corrupt || is_lost;
     }
     return snapshot_sources_have_quorum(sources, &copies);
 }
