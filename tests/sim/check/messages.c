@@ -24,6 +24,7 @@ struct message_client {
     int64_t received[SERIES_COUNT]; /* A subscriber: the highest numbers, */
     int64_t counts[SERIES_COUNT];   /* and how many messages were not those of the victim. */
     int64_t unawaited;              /* The last PUBLISH that did not wait for its node, or 0. */
+    uint32_t unaware_nodes;         /* The mask of those for which its SUBSCRIBE has not waited. */
 };
 
 struct sim_messages {
@@ -127,12 +128,24 @@ static bool was_silenced(const struct sim *sim, unsigned publisher, unsigned nod
            (!link->live || link->changed_ns > sim->messages->relayed_ns);
 }
 
+/* Excuse: On a link below 10 Mbit/s, a node can take more than 200 ms to learn of a subscription.
+ * SUBSCRIBE does not wait for it, and its PUBLISH need not count that subscriber. */
+static void note_unaware_nodes(struct sim *sim, unsigned index)
+{
+    for (unsigned i = 0; sim->swarm.has_unsupported_links && i < sim->swarm.shape.nodes; i++) {
+        if (sim->nodes[index / 2].core->barriers.peers[i].is_slow) {
+            mask_add(&sim->messages->connections[index].unaware_nodes, i);
+        }
+    }
+}
+
 static bool is_valid_count(const struct sim *sim, unsigned publisher, int64_t count)
 {
     int64_t count_max = sim->swarm.shape.nodes - 1, count_min = count_max;
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        count_min -= was_silenced(sim, publisher, i);
+        count_min -= was_silenced(sim, publisher, i) ||
+                     mask_has(sim->messages->connections[2 * i].unaware_nodes, publisher);
     }
     return count >= count_min && count <= count_max;
 }
@@ -285,6 +298,7 @@ static void on_reply(struct sim *sim, unsigned index, const struct resp_value *r
         sim_fail(sim, CHECK_BYSTANDER, "n%u replied -%.*s", index / 2 + 1, (int)reply->text.size,
                  (const char *)reply->text.data);
     } else if (messages->setups_left > 0) {
+        note_unaware_nodes(sim, index);
         if (connection->awaited == 0 && --messages->setups_left == 0) {
             sim_after(sim, &messages->step, 0);
         }
