@@ -46,10 +46,10 @@ enum lin_verdict {
     LIN_GAVE_UP,
 };
 
-enum {
-    LIN_OPEN_MAX = 64,           /* Limit on concurrent operations, not counting unread writes. */
-    LIN_EFFORT_MAX = 1000000000, /* Limit on configuration comparisons; about two seconds. */
-};
+enum { LIN_OPEN_MAX = 64 }; /* Limit on concurrent operations, not counting unread writes. */
+
+/* Limit on configuration comparisons; about a minute. */
+static const uint64_t LIN_EFFORT_MAX = 30000000000;
 
 struct lin_report {
     size_t failed;      /* LIN_NOT, LIN_GAVE_UP: index of the operation where the search ended. */
