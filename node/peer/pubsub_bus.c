@@ -677,6 +677,7 @@ void pubsub_bus_on_pong(struct pubsub_bus *bus, uint16_t member, uint64_t sent_n
     uint64_t age_ns = pong->unpublished_ms * NS_PER_MS;
 
     stream->received_ns = MAX(stream->received_ns, sent_ns - MIN(sent_ns, age_ns));
+    subscribers_on_pong(bus->subscribers, member);
     if (pong->grants_lease) {
         on_lease(&stream->unwanted, sent_ns);
     }

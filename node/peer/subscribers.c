@@ -218,6 +218,12 @@ void subscribers_on_frame(struct subscribers *subscribers, struct connection *co
     subscribers->remote_size = others_size + member->size;
 }
 
+void subscribers_on_pong(struct subscribers *subscribers, uint16_t index)
+{
+    subscribers->unknown_count -= subscribers->of[index].had_topics;
+    subscribers->of[index].had_topics = false;
+}
+
 void subscribers_on_closed(struct subscribers *subscribers, uint16_t index)
 {
     struct member_subscribers *member = &subscribers->of[index];
@@ -228,7 +234,8 @@ void subscribers_on_closed(struct subscribers *subscribers, uint16_t index)
     map_release(&member->patterns);
     map_release(&member->channels);
     subscribers->remote_size -= member->size;
-    *member = (struct member_subscribers){.size = 0};
+    subscribers->unknown_count += member->size > 0 && !member->had_topics;
+    *member = (struct member_subscribers){.had_topics = member->had_topics || member->size > 0};
     map_init(&member->patterns);
     map_init(&member->channels);
 }
@@ -277,7 +284,8 @@ uint64_t subscribers_count(const struct subscribers *subscribers, enum channel_k
 bool subscribers_exist(const struct subscribers *subscribers)
 {
     return subscribers->members->count > 1 &&
-           (subscribers->own_count > 0 || subscribers->remote_size > 0);
+           (subscribers->own_count > 0 || subscribers->remote_size > 0 ||
+            subscribers->unknown_count > 0);
 }
 
 bool subscribers_may_receive(const struct subscribers *subscribers, uint16_t index,

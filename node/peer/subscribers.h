@@ -20,6 +20,7 @@ struct member_subscribers {
     struct map patterns;  /* By hash: a struct topic_count. */
     uint64_t size;        /* The memory of both. */
     bool is_partial;      /* There was no room for some of its topics. */
+    bool had_topics;      /* On an earlier connection, and no PONG has arrived since. */
 };
 
 struct subscribers {
@@ -34,6 +35,7 @@ struct subscribers {
     struct list ended;   /* Those without subscribers, which some member has yet to learn. */
     uint64_t own_count;  /* The others. */
     uint64_t remote_size;
+    uint32_t unknown_count; /* The members with `had_topics`. */
     struct timer timer;
     struct member_subscribers of[CONFIGURATION_MEMBERS_MAX];
 };
@@ -58,7 +60,8 @@ uint64_t subscribers_count(const struct subscribers *subscribers, enum channel_k
  * The work on patterns is bounded, and the result is true beyond that bound. */
 bool subscribers_may_receive(const struct subscribers *subscribers, uint16_t index,
                              enum channel_kind kind, struct bytes channel);
-/* Return true if there are other members, and any node has a subscriber. */
+/* Return true if there are other members, and any node has a subscriber, or had one when its
+ * connection was lost. */
 bool subscribers_exist(const struct subscribers *subscribers);
 
 /* Record the topics of a WIRE_SUBSCRIBERS. */
@@ -66,5 +69,7 @@ void subscribers_on_frame(struct subscribers *subscribers, struct connection *co
                           const struct control *control);
 /* Begin to send a member that has connected all of this node's topics. */
 void subscribers_on_established(struct subscribers *subscribers);
-/* Forget a member that has lost its connection. */
+/* Record a PONG of the member, which has sent its topics before. */
+void subscribers_on_pong(struct subscribers *subscribers, uint16_t member);
+/* Forget the topics of a member that has lost its connection. */
 void subscribers_on_closed(struct subscribers *subscribers, uint16_t member);
