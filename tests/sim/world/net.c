@@ -129,15 +129,21 @@ static uint64_t link_transmit_ns(struct sim *sim, const struct sim_conn *conn, u
     return *busy_ns;
 }
 
-/* Note that `size` bytes, or the end of the stream if that is 0, begin to cross the WAN. */
+/* Note that `size` bytes, or the end of the stream if that is 0, begin to cross the WAN. A long
+ * write arrives in pieces of half a second, because a link that carries data is not silent. */
 static void stream_depart(struct sim *sim, struct sim_conn *conn, unsigned from, size_t size)
 {
-    struct arrival arrival = {link_transmit_ns(sim, conn, from, size) + conn_wan_ns(sim, conn),
-                              size};
+    size_t piece_max = sim->swarm.link_bytes_per_s > 0 ? sim->swarm.link_bytes_per_s / 2 : SIZE_MAX;
 
-    if (arrival.at_ns > sim->now_ns) {
-        buf_put(&conn->streams[from].arrivals, &arrival, sizeof(arrival));
-    }
+    do {
+        size_t piece = MIN(size, piece_max);
+        struct arrival arrival = {link_transmit_ns(sim, conn, from, piece) + conn_wan_ns(sim, conn),
+                                  piece};
+        if (arrival.at_ns > sim->now_ns) {
+            buf_put(&conn->streams[from].arrivals, &arrival, sizeof(arrival));
+        }
+        size -= piece;
+    } while (size > 0);
 }
 
 /* Return the number of undelivered bytes. */
