@@ -224,6 +224,16 @@ void subscribers_on_pong(struct subscribers *subscribers, uint16_t index)
     subscribers->of[index].had_topics = false;
 }
 
+void subscribers_on_configuration(struct subscribers *subscribers,
+                                  const struct configuration *configuration)
+{
+    for (uint16_t i = 0; i < configuration->members_count; i++) {
+        if (configuration->members[i].status >= MEMBER_REMOVED) {
+            subscribers_on_pong(subscribers, i);
+        }
+    }
+}
+
 void subscribers_on_closed(struct subscribers *subscribers, uint16_t index)
 {
     struct member_subscribers *member = &subscribers->of[index];
@@ -234,8 +244,10 @@ void subscribers_on_closed(struct subscribers *subscribers, uint16_t index)
     map_release(&member->patterns);
     map_release(&member->channels);
     subscribers->remote_size -= member->size;
-    subscribers->unknown_count += member->size > 0 && !member->had_topics;
-    *member = (struct member_subscribers){.had_topics = member->had_topics || member->size > 0};
+    bool had_topics = member->had_topics ||
+                      (member->size > 0 && !member_table_has_left(subscribers->members, index));
+    subscribers->unknown_count += had_topics && !member->had_topics;
+    *member = (struct member_subscribers){.had_topics = had_topics};
     map_init(&member->patterns);
     map_init(&member->channels);
 }

@@ -71,5 +71,8 @@ void subscribers_on_frame(struct subscribers *subscribers, struct connection *co
 void subscribers_on_established(struct subscribers *subscribers);
 /* Record a PONG of the member, which has sent its topics before. */
 void subscribers_on_pong(struct subscribers *subscribers, uint16_t member);
+/* Stop counting the subscribers of the members that `configuration` has removed. */
+void subscribers_on_configuration(struct subscribers *subscribers,
+                                  const struct configuration *configuration);
 /* Forget the topics of a member that has lost its connection. */
 void subscribers_on_closed(struct subscribers *subscribers, uint16_t member);
