@@ -341,16 +341,19 @@ void txn_read_on_message(struct txn_protocol *protocol, uint16_t from,
 
 /* -- The interface. */
 
-/* Return the best replica after the one that `plan` chooses, or QUORUM_MEMBER_NONE. */
-static uint16_t second_choice(struct txn_protocol *protocol, struct forward_plan plan)
+/* Return the replica for a `turn` of struct txn_read_waiter, or QUORUM_MEMBER_NONE for the usual
+ * one. */
+static uint16_t replica_of_turn(struct txn_protocol *protocol, struct forward_plan plan,
+                                uint32_t turn)
 {
-    uint16_t first = forward_choose(protocol->vnodes, &plan);
+    uint16_t ranked[QUORUM_REPLICAS_MAX], member;
+    unsigned count = 0;
 
-    if (first == QUORUM_MEMBER_NONE) {
-        return first;
+    while (turn > 0 && (member = forward_choose(protocol->vnodes, &plan)) != QUORUM_MEMBER_NONE) {
+        ranked[count++] = member;
+        mask_add(&plan.excluded, (unsigned)replica_index(protocol->env, plan.partition, member));
     }
-    plan.excluded = mask_of((unsigned)replica_index(protocol->env, plan.partition, first));
-    return forward_choose(protocol->vnodes, &plan);
+    return count > 1 ? ranked[1 + (turn - 1) % (count - 1)] : QUORUM_MEMBER_NONE;
 }
 
 static void start(struct txn_protocol *protocol, struct bytes key, bool wants_latest,
@@ -380,9 +383,7 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
         .range = range,
         .waiter = waiter};
     protocol->reads_count++;
-    forward_start(&read->forward,
-                  waiter.wants_other ? second_choice(protocol, read->forward.plan)
-                                     : QUORUM_MEMBER_NONE,
+    forward_start(&read->forward, replica_of_turn(protocol, read->forward.plan, waiter.turn),
                   deadline_ns);
 }
 

@@ -29,7 +29,8 @@ struct txn_read_waiter {
     /* 0, or the id of a request that waits for this read. The reports of progress that extend the
      * read's timeout are passed on to that request (pending_on_transit). */
     uint64_t parent;
-    bool wants_other; /* The usual replica is not asked first, if there is another. */
+    uint32_t
+        turn; /* If not 0: successive values go through the replicas other than the usual one. */
 };
 
 /* Read one replica's copy of `key` (as key_encode makes it), which may be stale. The copy is the
