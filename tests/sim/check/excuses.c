@@ -335,9 +335,9 @@ static const struct excuse_row ROWS[EXCUSES_COUNT] = {
     [EXCUSE_CORRUPT_TOGETHER] = {"corrupt_together",
                                  ANOMALY_SIBLING_READ | ANOMALY_SIBLING_ACCEPTED, SCOPE_KEY, false,
                                  NULL, GUARANTEES, DAMAGED_TOGETHER},
-    /* The cause above has concerned any record of the partition, or W of its replicas have been
-     * corrupt. Corrupt replicas send no dots, so the rebuilt ones cannot refuse a replaced sibling
-     * that none of them holds. No read may show one. */
+    /* The cause above has concerned any record of the partition, or W of its replicas are
+     * damaged at once. Corrupt replicas send no dots, so the rebuilt ones cannot refuse a replaced
+     * sibling that none of them holds. No read may show one. */
     [EXCUSE_DOTS_WITHHELD] = {"dots_withheld", ANOMALY_SIBLING_ACCEPTED, SCOPE_PARTITION, false,
                               NULL, GUARANTEES, DAMAGED_TOGETHER},
     /* An unfinished transfer has copied a write of the key, which no replica in this backup has
@@ -688,8 +688,7 @@ void excuses_on_corruption(struct sim *sim, unsigned node, struct bytes stored)
         (sim->damaged_last[partition] & ~(1U << node)) != 0) {
         excuses->together_ns[partition] = sim->now_ns;
     }
-    if (excuses->together_ns[partition] != 0 &&
-        replica_count(excuses->corrupt_nodes[partition]) >= MAX(sim->swarm.shape.w, 2U)) {
+    if (replica_count(sim->damaged_last[partition] | 1U << node) >= MAX(sim->swarm.shape.w, 2U)) {
         excuses_note_lasting(sim, EXCUSE_DOTS_WITHHELD, subject);
     }
 }

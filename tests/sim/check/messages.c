@@ -62,6 +62,20 @@ static void send_line(struct sim *sim, struct message_client *connection, const 
     net_send(sim, connection->id, bytes_of(arena_printf(&sim->messages->arena, "%s\r\n", line)));
 }
 
+/* A node that answers a barrier in time again has learned of the subscriptions before it. */
+static void forget_unaware_nodes(struct sim *sim)
+{
+    for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+        uint32_t *unaware = &sim->messages->connections[2 * node].unaware_nodes;
+        const struct node *core = sim->nodes[node].core;
+        for (unsigned i = 0; core != NULL && i < sim->swarm.shape.nodes; i++) {
+            if (!core->barriers.peers[i].is_slow) {
+                mask_remove(unaware, i);
+            }
+        }
+    }
+}
+
 /* A message is a number. That of a script is followed by a space and the time of its command, which
  * is negated unless the node is the victim. */
 static void publish(struct sim *sim, unsigned index)
@@ -78,6 +92,7 @@ static void publish(struct sim *sim, unsigned index)
     connection->awaited++;
     connection->series = series;
     if (series == RELAY) {
+        forget_unaware_nodes(sim);
         messages->is_relaying = true;
         messages->relayed_ns = sim->nodes[index / 2].core->env.now.ns;
     }
