@@ -72,7 +72,8 @@ def a_resumed_node_is_not_ready_before_anti_entropy(cluster):
 
 
 def a_lost_quorum_shows_everywhere(cluster):
-    check_equal(alerts(cluster[0]), {}, "alerts of a healthy cluster")
+    # On a slow machine, the writes of the earlier steps raise an alert, which lasts for a while.
+    wait_until(lambda: not alerts(cluster[0]), lambda: f"no alert is left of {alerts(cluster[0])}", 120)
     for node in cluster.nodes[1:]:
         node.pause()
     try:
