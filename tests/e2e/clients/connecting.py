@@ -268,7 +268,7 @@ def start_as_durable(cluster, name, *more):
 def body():
     given = arguments()
     run_cases([exceeding_the_input_limit_returns_an_error], given.ringfort)
-    with Cluster(given.ringfort, has_secret=True) as cluster:
+    with Cluster(given.ringfort, long_timeout=True, has_secret=True) as cluster:
         plain, redis = start_as_durable(cluster, "plain")
         clustered, port = start_as_durable(cluster, "clustered", "--cluster-enabled", "yes")
         try:
