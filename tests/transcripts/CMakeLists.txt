@@ -32,7 +32,7 @@ set_tests_properties(expiries_negative PROPERTIES
   ENVIRONMENT RINGFORT_MUTANT=expiry_not_rechecked PASS_REGULAR_EXPRESSION "an expired value reappeared")
 # Random scripts check that the faults of one node cause no error at the others.
 python_test(bystanders runner/bystanders.py $<TARGET_FILE:transcripts> --count 20)
-python_test(bystanders_negative runner/bystanders.py $<TARGET_FILE:transcripts-mutants> --seed 365 --count 1)
+python_test(bystanders_negative runner/bystanders.py $<TARGET_FILE:transcripts-mutants> --seed 183 --count 1)
 set_tests_properties(bystanders_negative PROPERTIES
-  ENVIRONMENT RINGFORT_MUTANT=stalled_replica_read PASS_REGULAR_EXPRESSION "FAILED seed")
+  ENVIRONMENT RINGFORT_MUTANT=commit_progress_not_reported PASS_REGULAR_EXPRESSION "FAILED seed")
 set_tests_properties(transcripts PROPERTIES COST 30) # Start this long test early.
