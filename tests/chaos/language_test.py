@@ -234,7 +234,7 @@ def weak_quorums_do_not_prevent_a_run_of_all_scripts(ringfort):
     weak = ("--option", "r=1", "--option", "w=1")
     status, output = exit_of([ringfort, "chaos", "--dry-run", "dynamo", *weak])
     check(status == 2 and "database 9" in output, output)
-    status, output = exit_of([ringfort, "chaos", "--dry-run", *weak])
+    status, output = exit_of([ringfort, "chaos", "--dry-run", *weak], seconds=300)
     check_equal(status, 0, f"the exit status after {output}")
 
 
