@@ -42,6 +42,8 @@ PR_SET_CHILD_SUBREAPER = 36  # Orphaned descendants become children of this proc
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1  # Bring a network interface up.
 DEMO_PORTS = range(7001, 7010)
 END_OF_OUTPUT = "-- end of output --"
+# A line of progress, which a slow command prints and then overwrites, and the sequence that erases it.
+OVERWRITTEN = re.compile(r"^.*\r(?=[^\r\n])|\x1b\[K", re.MULTILINE)
 LOG_ALARMS = re.compile(r"Sanitizer|runtime error:|assertion|broken invariant", re.IGNORECASE)
 
 
@@ -69,7 +71,7 @@ class Example:
 
 
 def normalized(text):
-    return [" ".join(line.split()) for line in text.splitlines() if line.strip()]
+    return [" ".join(line.split()) for line in OVERWRITTEN.sub("", text).splitlines() if line.strip()]
 
 
 def read_examples(text):
