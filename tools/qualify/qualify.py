@@ -182,7 +182,11 @@ class Qualification:
         """A few failed seeds do not end the search, because they show the rate. Any other failure would only repeat."""
         failures = self.standing_failures(step)
         may_go_on = len(failures) < FAILED_SEEDS_MAX and all(failure.replays() for failure in failures)
-        return may_go_on and new_seeds(self.latest_runs(step)) < step.seeds_min
+        aims_at_limit = bool(failures) and all(map(self.is_known_problem, failures))
+        return may_go_on and (
+            new_seeds(self.latest_runs(step)) < step.seeds_min
+            or (aims_at_limit and new_seeds(self.record.runs_of(step)) < step.seeds_limit)
+        )
 
     def state(self, step):
         """Return what the runs of a step say about the current commit."""

@@ -251,10 +251,10 @@ sys.exit(qualify.main([], root, [{step!r}]))"""
     def test_known_problems_are_accepted_only_at_the_limit_of_seeds(self) -> None:
         self.commit("sim", FAKE_SIMULATOR)
         self.commit("node/bug", "liveness after faults")
+        self.commit(qualify.CHANGELOG, "\n## 3.0.0\n")
         *others, last = (f"* `./dev sim --seed {call[3]} --aim hot`\n" for call in self.simulate(1))
         start = f"# Changelog\n\n## 3.0.0\n\n### Known problems\n\n{''.join(others)}"
         for seeds_limit, changelog, status in (
-            (60_001, start + last, 1),
             (60_000, start, 1),
             (60_000, f"{start}\n### Speed\n\n{last}", 1),
             (60_000, f"{start}\n## 2.3.0\n\n### Known problems\n\n{last}", 1),
@@ -264,6 +264,8 @@ sys.exit(qualify.main([], root, [{step!r}]))"""
             step = dataclasses.replace(SIM, seeds_limit=seeds_limit)
             self.assertEqual(self.qualify([step], "--minutes", "0"), status, changelog)
         self.assertIn(f"| 60,000 new seeds | {THREE_FAILURES}. These are known problems", self.page())
+        self.assertEqual(self.qualify([dataclasses.replace(SIM, seeds_limit=60_001)], "--minutes", "0"), 1)
+        self.assertIn("| 80,000 new seeds |", self.page())  # The search has gone on towards the limit.
 
     def test_an_interrupted_simulator_keeps_its_seeds_and_its_failures(self) -> None:
         self.commit("sim", FAKE_SIMULATOR)
