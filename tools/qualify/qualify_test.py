@@ -264,7 +264,10 @@ sys.exit(qualify.main([], root, [{step!r}]))"""
             step = dataclasses.replace(SIM, seeds_limit=seeds_limit)
             self.assertEqual(self.qualify([step], "--minutes", "0"), status, changelog)
         self.assertIn(f"| 60,000 new seeds | {THREE_FAILURES}. These are known problems", self.page())
-        self.assertEqual(self.qualify([dataclasses.replace(SIM, seeds_limit=60_001)], "--minutes", "0"), 1)
+        step = dataclasses.replace(SIM, seeds_limit=60_001)
+        self.assertEqual(self.qualify([step], "--merge", str(self.root / qualify.RECORD)), 1)  # This runs no seed.
+        self.assertIn(f"| 60,000 new seeds | {THREE_FAILURES} |", self.page())
+        self.assertEqual(self.qualify([step], "--minutes", "0"), 1)
         self.assertIn("| 80,000 new seeds |", self.page())  # The search has gone on towards the limit.
 
     def test_an_interrupted_simulator_keeps_its_seeds_and_its_failures(self) -> None:
