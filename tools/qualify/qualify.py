@@ -343,8 +343,7 @@ class Qualification:
             took = time.monotonic() - began
             self.require_tree_of(self.record.commit)
             run = self.record.add(step, command, took, problem, self.output_of(log), seed)
-            if machine() not in self.record.machine:
-                self.record.machine += f"; from the step {step.name} also {machine()}"
+            self.record.add_machines(machine())
             self.save()
             self.running.unlink(missing_ok=True)
             print(

@@ -354,7 +354,8 @@ sys.exit(qualify.main([], root, [{step!r}]))"""
         with mock.patch.object(qualify, "machine", return_value="a laptop"):
             self.assertEqual(self.qualify([GOOD, FIXABLE]), 0)
         self.assertFalse((self.root / "build/good").exists())
-        self.assertIn("from the step fixable also a laptop", self.page())
+        self.assertEqual(self.qualify([GOOD, FIXABLE], "--merge", str(self.root / qualify.RECORD)), 0)
+        self.assertIn(f"**Machines:** {qualify.machine()}; a laptop\n", self.page())
 
     def test_a_fix_repeats_the_failed_step_and_those_that_find_most_bugs(self):
         first = self.commit("broken/crash")

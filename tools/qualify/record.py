@@ -56,7 +56,7 @@ class Run:
 @dataclasses.dataclass
 class Record:
     commit: str  # The latest commit, on which further steps run.
-    machine: str
+    machine: str  # Every machine on which a step has run, separated by semicolons.
     date: str
     runs: list = dataclasses.field(default_factory=list)
 
@@ -82,8 +82,10 @@ class Record:
     def merge(self, other: "Record") -> None:
         """Add the runs of another clone that this record lacks."""
         self.runs += [run for run in other.runs if run not in self.runs]
-        if other.machine not in self.machine:
-            self.machine += f"; also {other.machine}"
+        self.add_machines(other.machine)
+
+    def add_machines(self, machines: str) -> None:
+        self.machine = "; ".join(dict.fromkeys(f"{self.machine}; {machines}".split("; ")))
 
     def add_interrupted(self, step: Step, start: dict, seconds: float, output: str) -> None:
         """Record the seeds and the failures of an unfinished run. `start` has its step, commit, command and seed."""
