@@ -2,7 +2,7 @@
 name: ringfort
 
 x-node: &node
-  image: &image localhost/ringfort:3.0.0-dev
+  image: &image localhost/ringfort:3.0.0
   pull_policy: never
   depends_on:
     secrets: {condition: service_completed_successfully}
