@@ -441,6 +441,7 @@
     X(kept_value_is_any, 3, "a change of the TTL keeps the value that was read")                   \
     X(kept_value_not_copied, 3, "a kept value is logged when it leaves its record")                \
     X(kept_value_not_recovered, 3, "a restart restores the kept values from the log")              \
+    X(kept_value_not_compared, 6, "a dot names the kept value that its issuer has stored")         \
     X(write_digest_not_compared, 6, "a write skips its read only if the slot digests are equal")   \
     X(write_digest_unconfirmed, 6, "a write describes a record only if two digests agree")         \
     X(siblings_not_listed, 6, "a causal write lists the siblings that it leaves in place")         \

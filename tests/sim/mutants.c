@@ -332,6 +332,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_change_overtakes_payload] = true,
     [MUTANT_range_of_any_version] = true,
     [MUTANT_kept_value_not_recovered] = true,
+    [MUTANT_kept_value_not_compared] = true,
     [MUTANT_region_expiry_by_quorum] = true,
     [MUTANT_region_recovers_by_majority] = true,
     [MUTANT_region_ready_needs_global] = true,

@@ -11,6 +11,8 @@
 
 #include "txn/commit/voter.h"
 
+struct message_txn_learn;
+
 /* Record the outcome of an entry. `issuers` lists `count` members. After a commit, the issuer of a
  * partition is the first of them that can issue its dots (attempt_group_may_issue). If that is
  * another node, the items of the partition wait for its dots. If it is this node, or if there is
@@ -20,7 +22,7 @@ void apply_learn(struct txn_voter *voter, struct entry *entry, enum txn_verdict 
 /* Record the dots that `from` has issued. Dots are issued only after a commit, so they also tell
  * the entry its outcome. */
 void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from,
-                     struct bytes dots);
+                     const struct message_txn_learn *learn);
 /* Stop waiting for the dots of other voters. The items that have a yes will get dots of this node,
  * and the others are skipped. */
 void apply_stop_waiting(struct txn_voter *voter, struct entry *entry);
@@ -30,6 +32,7 @@ void apply_stop_waiting(struct txn_voter *voter, struct entry *entry);
 bool apply_is_news(const struct attempt_item *it, const struct object *object);
 /* Store the items that need not wait for a dot, as many as fit one turn. When none is left, or
  * after an abort, release the locks and confirm the outcome to the sender of the LEARN. The dots
- * that this node issues are appended to `voter->dots`. If the confirmation goes to this node
- * itself, the entry may be freed before the call returns. */
+ * that this node issues are appended to `voter->dots`, and the checksums of their kept values to
+ * `voter->kept`. If the confirmation goes to this node itself, the entry may be freed before the
+ * call returns. */
 void apply_continue(struct txn_voter *voter, struct entry *entry);

@@ -438,7 +438,7 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
         if (own < 0) {
             learn.request = 0;
         }
-        learn.txn_learn.dots = txn_voter_learn_first(decisions->voter, &learn);
+        txn_voter_learn_first(decisions->voter, &learn);
         learn.request = decision->pending.id;
     }
     for (unsigned i = 0; i < header->voters_count; i++) {

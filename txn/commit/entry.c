@@ -209,6 +209,8 @@ static bool decode_items(const struct entries *entries, const struct attempt_hea
     for (uint32_t i = 0; i < part->written_count; i++) {
         part->items[i].it = written[i];
         part->items[i].state = ITEM_AWAITS_DOT;
+        part->items[i].keeps_value = written[i].version.payload_absent;
+        part->items[i].issued_checksum = 0;
     }
     for (uint32_t i = 0; i < part->count - part->written_count; i++) {
         part->reads[i].encoded = reads[i];

@@ -42,7 +42,10 @@ struct entry_read {
 struct entry_item {
     struct attempt_item it;
     struct lock lock;
-    uint8_t state; /* An enum item_state. */
+    uint8_t state;    /* An enum item_state. */
+    bool keeps_value; /* It came without a payload (kept_value.h). */
+    /* That of the value which another issuer has kept under the item's dot, or 0. */
+    uint32_t issued_checksum;
 };
 
 enum part_vote { PART_OPEN, PART_YES, PART_NO };

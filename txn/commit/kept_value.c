@@ -70,3 +70,14 @@ bool kept_value_take(struct store *store, struct attempt_item *it, const struct 
     }
     return value != NULL;
 }
+
+uint32_t kept_value_checksum(const struct attempt_item *it)
+{
+    return (uint32_t)version_payload_hash(&it->version);
+}
+
+bool kept_value_is_issued(const struct entry_item *item, const struct attempt_item *it)
+{
+    return item->issued_checksum == 0 || item->issued_checksum == kept_value_checksum(it) ||
+           MUTANT(kept_value_not_compared);
+}

@@ -12,6 +12,10 @@
  * 3. After a commit, the new version takes the value from the log or from the record. A voter that
  *    has said no may have neither, and leaves the version to anti-entropy. If a voter that has said
  *    yes has neither, it knows that its disk has lost the record.
+ * 4. A voter finds the value by its rank. Two values can have the same rank if two quorums have not
+ *    met, as while a member has a clone. A dot must still name one value, or the replicas would
+ *    never exchange theirs. The issuer therefore sends a checksum of its value with the dot, and a
+ *    voter that has found another value leaves the version to anti-entropy.
  *
  * The kept values of a transaction count toward txn-max-bytes, which bounds the copies. */
 #pragma once
@@ -30,3 +34,7 @@ enum load_need kept_value_need(const struct store *store, const struct entry_par
  * have the value. */
 MUST_CHECK bool kept_value_take(struct store *store, struct attempt_item *it,
                                 const struct object *loaded);
+/* Return the checksum of the value that an item has taken (rule 4 above). It is never 0. */
+uint32_t kept_value_checksum(const struct attempt_item *it);
+/* Return true if `it`, which is `item` with its value, may be stored under the item's dot. */
+bool kept_value_is_issued(const struct entry_item *item, const struct attempt_item *it);

@@ -51,6 +51,19 @@ static void forget(struct txn_voter *voter, struct entry *entry)
 
 /* -- Continuing with an entry. */
 
+static void clear_dots(struct txn_voter *voter)
+{
+    buf_clear(&voter->dots);
+    buf_clear(&voter->kept);
+}
+
+static void add_dots(const struct txn_voter *voter, struct message_txn_learn *learn)
+{
+    learn->dots = buf_bytes(&voter->dots);
+    learn->kept = (const void *)voter->kept.data;
+    learn->kept_count = (uint32_t)(voter->kept.size / sizeof(*learn->kept));
+}
+
 /* Send the dots that this node has issued to the other voters of its partitions. */
 static void send_dots(struct txn_voter *voter, const struct attempt_header *header)
 {
@@ -74,11 +87,11 @@ static void send_dots(struct txn_voter *voter, const struct attempt_header *head
         const struct attempt_voter *other = &header->voters[i];
         if (shares[i] && i != self && other->is_asked &&
             other->member < env->options.members_count) {
-            send_message(env, other->member,
-                         &(struct message){.type = MESSAGE_TXN_LEARN,
-                                           .txn_learn = {.coordinator = header->id.coordinator,
-                                                         .stamp = header->id.stamp,
-                                                         .dots = buf_bytes(&voter->dots)}});
+            struct message message = {
+                .type = MESSAGE_TXN_LEARN,
+                .txn_learn = {.coordinator = header->id.coordinator, .stamp = header->id.stamp}};
+            add_dots(voter, &message.txn_learn);
+            send_message(env, other->member, &message);
         }
     }
 }
@@ -96,7 +109,7 @@ static void run(struct txn_voter *voter, struct entry *entry)
         header = attempt_header_copy(
             &entry->decoded, arena_alloc(&voter->env->step, attempt_header_size(&entry->decoded)));
     }
-    buf_clear(&voter->dots);
+    clear_dots(voter);
     apply_continue(voter, entry);
     if (voter->dots.size > 0 && header.groups_count > 0) {
         send_dots(voter, &header);
@@ -309,7 +322,7 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
     if (entry != NULL && !entry->only_reads) {
         enum txn_verdict known = entry->outcome;
         if (body->dots.size > 0) {
-            apply_take_dots(voter, entry, from, body->dots);
+            apply_take_dots(voter, entry, from, body);
         }
         if (body->outcome != TXN_UNDECIDED) {
             apply_learn(voter, entry, body->outcome, body->issuers, body->issuers_count);
@@ -339,15 +352,15 @@ static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct 
     return NULL;
 }
 
-struct bytes txn_voter_learn_first(struct txn_voter *voter, const struct message *message)
+void txn_voter_learn_first(struct txn_voter *voter, struct message *message)
 {
     struct entry *entry = learn(voter, voter->env->options.self, message);
 
-    buf_clear(&voter->dots);
+    clear_dots(voter);
     if (entry != NULL) {
         apply_continue(voter, entry);
     }
-    return buf_bytes(&voter->dots);
+    add_dots(voter, &message->txn_learn);
 }
 
 /* Drop the entries of attempts that are done. An entry that has said yes and has not applied its
@@ -727,6 +740,7 @@ void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_abs
     recent_map_init(&voter->publications, PUBLICATIONS_RECENT);
     list_init(&voter->runnable);
     buf_init(&voter->dots, SIZE_MAX);
+    buf_init(&voter->kept, SIZE_MAX);
 }
 
 void txn_voter_release(struct txn_voter *voter)
@@ -736,6 +750,7 @@ void txn_voter_release(struct txn_voter *voter)
     txn_receipts_release(&voter->receipts);
     entries_release(&voter->entries);
     buf_release(&voter->dots);
+    buf_release(&voter->kept);
 }
 
 void txn_voter_age_publications(struct txn_voter *voter)

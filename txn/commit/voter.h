@@ -61,6 +61,7 @@ struct txn_voter {
     /* `work` gives the runnable entries their turn, and `check` finds those that stand still. */
     struct timer work, check;
     struct buf dots; /* The dots that this node has just issued, and has yet to send. */
+    struct buf kept; /* A struct message_kept_value for each of them that keeps a value. */
 };
 
 /* Initialize a voter without entries. The arguments must outlive it. */
@@ -90,10 +91,9 @@ void txn_voter_on_log_loss(struct txn_voter *voter, uint32_t epoch);
 /* Handle a MESSAGE_TXN_PREPARE, MESSAGE_TXN_INQUIRE, MESSAGE_TXN_ACCEPT, MESSAGE_TXN_LEARN or
  * MESSAGE_TXN_DONE. `from` may be this node. A malformed message is dropped. */
 void txn_voter_on_message(struct txn_voter *voter, uint16_t from, const struct message *message);
-/* Handle a MESSAGE_TXN_LEARN of this node, before it is sent to the other voters. Return the dots
- * that the voter could issue without waiting, which the caller adds to that message. They are
- * borrowed until the next call. */
-struct bytes txn_voter_learn_first(struct txn_voter *voter, const struct message *learn);
+/* Handle a MESSAGE_TXN_LEARN of this node, before it is sent to the other voters. Add to it the
+ * dots that the voter could issue without waiting. They are borrowed until the next call. */
+void txn_voter_learn_first(struct txn_voter *voter, struct message *learn);
 /* Return true if the voter has interrupted its work on attempt `id` only to let other events pass,
  * and goes on in the next turn. */
 bool txn_voter_is_working(struct txn_voter *voter, struct attempt_id id);
