@@ -8,8 +8,10 @@ that are not synced. The transaction commits, whatever this voter has said. txn_
 While a member has a clone, a quorum that the transaction's has not met can commit a *rival*: another value with the rank READ or
 OWN. A voter cannot tell it from the transaction's by its rank. The model puts it just below that rank, as a lower dot does.
 
-Checked: the version with the issuer's dot has the value that was read, and a voter that has said yes and has met no rival ends
-with that version or a higher one.
+The issuer is another voter, which holds the value that was read. If it held a rival, the two values would only change roles.
+
+Checked: the version with the issuer's dot has the issuer's value, and a voter that has said yes and has met no rival ends with
+that version or a higher one.
 
 Usage: kept_value_model.py [MUTANT], or --mutants to check that every mutant is caught.
 """

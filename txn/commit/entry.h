@@ -44,7 +44,7 @@ struct entry_item {
     struct lock lock;
     uint8_t state;    /* An enum item_state. */
     bool keeps_value; /* It came without a payload (kept_value.h). */
-    /* That of the value which another issuer has kept under the item's dot, or 0. */
+    /* The checksum of the issuer's kept value, or 0 if no issuer has sent one. */
     uint32_t issued_checksum;
 };
 
