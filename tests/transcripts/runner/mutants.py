@@ -232,7 +232,7 @@ KILLED_BY = {
     "change_overtakes_payload": "a_write_meets_the_read_of_a_payload",
     "range_of_any_version": "a_range_is_of_the_version_that_was_read",
     "payload_not_deleted": "commands_without_a_value_use_only_the_metadata",
-    "kept_value_is_any": "a_stale_voter_keeps_no_value",
+    "kept_value_is_any": "a_skipped_write_does_not_replace_a_kept_value",
     "kept_value_not_compared": "two_commits_of_one_rank_keep_one_value",
     "undo_ignores_late_commit": "an_undo_has_a_transaction_below_the_flush",
     "write_digest_not_compared": "a_replica_that_missed_a_write_reads_before_the_next",
