@@ -328,6 +328,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_undo_ignores_late_commit] = true,
     [MUTANT_payload_hash_ignored] = true,
     [MUTANT_undo_lacks_payload] = true,
+    [MUTANT_kept_value_is_any] = true,
     [MUTANT_kept_value_not_copied] = true,
     [MUTANT_change_overtakes_payload] = true,
     [MUTANT_range_of_any_version] = true,
