@@ -301,6 +301,15 @@ static int64_t latest_wall_ms(const struct scrub *scrub, uint64_t peer_ms)
     return (int64_t)MIN(MAX(local_wall_ms(scrub), peer_ms), (uint64_t)INT64_MAX / 2);
 }
 
+/* Return the time from the request for these checksums to the next comparison. Every slot with keys
+ * adds to a response, and all slots together get COMPARE_MS. Repeated comparisons of a large
+ * partition would otherwise fill a slow link, and delay the repairs that they are waiting for. */
+static uint64_t pause_for_ns(const struct message_checksums *checksums)
+{
+    return MIN(checksums->keys, (uint64_t)checksums->slots_count) * COMPARE_MS * NS_PER_MS /
+           SLOTS_COUNT;
+}
+
 static void compare_begin(struct scrub *scrub, uint16_t partition)
 {
     struct env *env = scrub->env;
@@ -312,6 +321,7 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     pending_remove(env, &scrub->request);
     scrub->responded_mask = 0;
     scrub->requested_ns = env->now.ns;
+    scrub->pause_ns = 0;
     scrub->latest_ms = latest_wall_ms(scrub, 0);
     scrub->digest = dotset_digest(&scrub->vnodes->partitions[partition].vector);
     scrub->has_equal_dots = true;
@@ -497,6 +507,7 @@ static void on_response(struct pending_request *request, uint16_t from,
         return;
     }
     store_checksums(scrub, (unsigned)replica, response->scrub_response.checksums);
+    scrub->pause_ns = MAX(scrub->pause_ns, pause_for_ns(&response->scrub_response.checksums));
     mask_add(&scrub->responded_mask, (unsigned)self);
     scrub->has_equal_dots &= response->scrub_response.digest == scrub->digest;
     scrub->latest_ms =
@@ -574,6 +585,9 @@ static void on_timer(void *context, struct timer *timer)
         scrub->requested_ns != 0 && env->now.ns - scrub->requested_ns < COMPARE_MS * NS_PER_MS;
     if (is_recent && scrub->request.id != 0) {
         return; /* Responses are in flight. */
+    }
+    if (env->now.ns - scrub->requested_ns < scrub->pause_ns) {
+        return;
     }
     /* While a vnode is corrupt, on_recheck runs this timer whenever a full send queue drains.
      * Routine comparisons keep their pace, or their large responses could refill it forever. */

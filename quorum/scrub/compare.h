@@ -67,6 +67,7 @@ struct scrub {
     /* The comparison in progress. Masks have bit i set for replica i, this node included. */
     struct pending_request request;
     uint64_t requested_ns;
+    uint64_t pause_ns; /* The next comparison begins no sooner after the request. */
     uint16_t partition;
     uint64_t digest;     /* Of our dot set when it began. */
     bool has_equal_dots; /* All responses so far have that digest. */
