@@ -99,11 +99,11 @@ def counted(name):
     return rf"^COUNT {name} (\d+)$"
 
 
-def chaos(name, subject, words, minutes, repeats_after=None):
+def chaos(name, subject, words, minutes, repeats_after=None, variables: str = ""):
     return Step(
         name,
         subject,
-        f"./dev chaos --minutes {{minutes}} --seed {{seed}} {words}".strip(),
+        f"{variables} ./dev chaos --minutes {{minutes}} --seed {{seed}} {words}".strip(),
         minutes,
         repeats_after=repeats_after,
         own_files=("chaos/",),
@@ -158,6 +158,8 @@ STEPS = [
         "--report build/qualify/bad-week/$(git rev-parse --short=12 HEAD) --real-devices bad-week",
         15,
         repeats_after=Change.CODE,
+        # On one shared disk, the writes of some nodes stall the others, which is a fault that no script has ordered.
+        variables="TMPDIR=/dev/shm",
     ),
     Step(
         "test",

@@ -619,7 +619,7 @@ sys.exit(qualify.main([], root, [{step!r}]))"""
             [qualify.campaigns.ROOT / "dev", "help", "--all"], capture_output=True, text=True, check=True
         ).stdout
         for step in STEPS:
-            words = step.command_for(60, 1).split()
+            words = [word for word in step.command_for(60, 1).split() if not word.startswith("TMPDIR=")]
             self.assertTrue(
                 f"\n  {words[1]} " in help_text if words[0] == "./dev" else (qualify.campaigns.ROOT / words[0]).exists()
             )
