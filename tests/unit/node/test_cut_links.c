@@ -6,6 +6,7 @@
  * pipelines fills the window of admission control, while further clients write large values. */
 #include "base/prng.h"
 #include "base/time_units.h"
+#include "storage/storage.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/unit.h"
@@ -58,8 +59,8 @@ static struct route route(struct cluster *cluster, unsigned from, unsigned to)
 
 static bool must_be_served(const struct world *world, const struct queue_client *client)
 {
-    return !world->has_failed_node || client->host == world->hosts[BYSTANDER] ||
-           client->host == world->hosts[FAR_NEIGHBOUR];
+    return !world->has_failed_node ||
+           (client->host != world->hosts[CUT_END] && client->host != world->hosts[VICTIM]);
 }
 
 static bool on_effect(struct cluster *cluster, unsigned index, struct effect *effect)
@@ -238,6 +239,45 @@ TEST(a_busy_queue_answers_beside_a_cut_link_and_a_hung_disk)
     }
 }
 
+/* Restart the victim with an empty store. Its peers' scans are so slow that it stays behind. */
+static void begin_rebuild(struct world *world)
+{
+    struct cluster *cluster = &world->cluster;
+    unsigned victim = world->hosts[VICTIM];
+    struct directory *directory = &cluster->hosts[victim].directory;
+
+    cluster_kill(cluster, victim, false /* power */);
+    struct directory lost = cluster_take_directory(cluster, victim);
+    directory->marker = lost.marker;
+    directory->has_marker = true;
+    storage_close(lost.storage);
+    for (unsigned i = 0; i < NODES_COUNT; i++) {
+        cluster->hosts[i].scan_ns = i == victim ? 0 : 20 * NS_PER_SECOND;
+    }
+    cluster_start(cluster, victim);
+    world->has_failed_node = true;
+}
+
+/* The cut end is no replica of the victim's partitions, so it does not learn that the victim counts
+ * toward no quorum there. Its attempts reach two replicas, and yet can never commit. */
+TEST(a_busy_queue_answers_beside_a_cut_link_and_a_rebuilding_node)
+{
+    static const uint64_t SEEDS[] = {0, 8};
+
+    for (size_t i = 0; i < ARRAY_COUNT(SEEDS); i++) {
+        struct world world;
+
+        world_init(&world, SEEDS[i]);
+        run_load(&world, 1000);
+        begin_rebuild(&world);
+        run_load(&world, 1000);
+        world.is_cut = true;
+        run_load(&world, 5000);
+        ck_assert(!cluster_serves(&world.cluster, world.hosts[VICTIM]));
+        cluster_release(&world.cluster);
+    }
+}
+
 /* Beside the cut, operations are held up. The reports of progress free their places in the
  * window, and the pipelines are always ready to take them. */
 TEST(large_writes_get_their_turn_in_a_burst_beside_a_cut_link)
@@ -257,5 +297,6 @@ TEST(large_writes_get_their_turn_in_a_burst_beside_a_cut_link)
 }
 
 UNIT_MAIN(large_writes_get_their_turn_in_a_burst_beside_a_cut_link,
+          a_busy_queue_answers_beside_a_cut_link_and_a_rebuilding_node,
           a_busy_queue_answers_beside_a_cut_link_and_a_hung_disk,
           a_busy_queue_answers_beside_a_cut_link_and_a_dead_node)
