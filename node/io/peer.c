@@ -77,7 +77,7 @@ static void on_broken(struct tcp_stream *stream, const char *reason)
                     "closed the TLS connection with peer %s: %s", peer->address, reason);
     } else if (stream->tls != NULL && !tls_session_is_established(stream->tls)) {
         log_limited(set->log, &set->tls_failures, LOG_WARNING,
-                    "peer %s ended the TLS handshake (%s): check that it has a secret-file",
+                    "peer %s ended the TLS handshake (%s): it has stopped, or has no secret-file",
                     peer->address, reason);
     } else {
         log_line(set->log, LOG_DEBUG, "peer connection %s: %s", peer->address, reason);

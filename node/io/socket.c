@@ -157,11 +157,13 @@ enum socket_place socket_place_of(const char *address, char numeric[64])
     return try_bind(&found, SOCK_DGRAM) == 0 ? SOCKET_THIS_MACHINE : SOCKET_OTHER_MACHINE;
 }
 
+/* Return false unless the times in `info` are set. An emulator may fill only its first bytes. */
 static bool get_tcp_info(int fd, struct tcp_info *info)
 {
     socklen_t size = sizeof(*info);
 
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &size) == 0;
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &size) == 0 &&
+           size >= offsetof(struct tcp_info, tcpi_last_ack_recv) + sizeof(info->tcpi_last_ack_recv);
 }
 
 uint64_t socket_silent_ns(int fd, uint64_t unknown_ns)
