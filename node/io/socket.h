@@ -30,15 +30,15 @@ int socket_listen_shared(uv_tcp_t *listener, const struct sockaddr_storage *addr
 /* Check that a TCP listener could have `address` to itself. Return 0 or a libuv error. */
 int socket_try_listen(const char *address);
 /* Return the time since a TCP socket has received its last packet, in ns. If the other side has
- * closed the connection, that is the age of the close. Return `unknown_ns` for another socket. */
+ * closed the connection, that is the age of the close. Return `unknown_ns` if it is unknown. */
 uint64_t socket_silent_ns(int fd, uint64_t unknown_ns);
-/* Return the time since a TCP socket has received its last data, in ns, or 0 for another socket. */
+/* Return the time since a TCP socket has received its last data, in ns, or 0 if it is unknown. */
 uint64_t socket_idle_ns(int fd);
 /* Return whether a socket has unread input. */
 bool socket_has_input(int fd);
 /* Return whether a TCP socket has sent no data since the last pause of the process ended, and is
  * older than that. For a new connection, this means that it has waited through a part of the pause.
- * Return false for another socket. */
+ * Return false if its age is unknown, as for another socket. */
 bool socket_predates_resume(const struct loop *loop, int fd);
 /* Write an IP address and its port. An IPv4-mapped address is shown as IPv4. */
 void socket_address_text(const struct sockaddr *address, char text[64]);
