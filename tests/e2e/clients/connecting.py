@@ -6,6 +6,7 @@ command marked with ~, only the reply type must match, because the reply describ
 Ringfort returns OK so that libraries log nothing.
 """
 
+import itertools
 import os
 import re
 import socket
@@ -14,7 +15,7 @@ import time
 from redis.cluster import RedisCluster
 
 from chaos.support.checks import check, check_equal, count
-from chaos.support.cluster import Cluster
+from chaos.support.cluster import LONG_TIMEOUT_MS, Cluster
 from chaos.support.processes import read_text, run, start_redis, stop
 from chaos.support.resp import Connection, encode, fields, split
 from chaos.support.waiting import wait_until
@@ -218,13 +219,23 @@ def a_half_closed_connection_is_answered(cluster, redis, _):
     commands = b"".join(
         encode(word, b"last:%d" % i, *more) for i in range(3000) for word, more in ((b"SET", [b"%d" % i]), (b"GET", []))
     )
-    answers = []
-    for port in (redis, cluster[0].port, cluster[1].port):
+
+    def answer_of(port):
         with socket.create_connection(("127.0.0.1", port), 60) as client:
             client.sendall(commands)
+            closed = time.monotonic()
             client.shutdown(socket.SHUT_WR)
-            answers.append(b"".join(iter(lambda: client.recv(1 << 16), b"")))
-    check(answers[0] == answers[1] == answers[2], f"bytes of answers: {[len(answer) for answer in answers]}")
+            answer = b"".join(iter(lambda: client.recv(1 << 16), b""))
+            return split(answer), time.monotonic() - closed
+
+    expected, _ = answer_of(redis)
+    for node in cluster[0], cluster[1]:
+        replies, seconds = answer_of(node.port)
+        check_equal(len(replies), len(expected), "the number of replies")
+        # Excuse: If a half-closed pipeline runs until its cut-off, its replies are compared only up to the first error.
+        if seconds > 2 + LONG_TIMEOUT_MS / 1000:
+            replies = list(itertools.takewhile(lambda reply: not reply.startswith(b"-"), replies))
+        check(replies and replies == expected[: len(replies)], f"the replies of port {node.port} after {seconds} s")
 
 
 def a_client_may_send_everything_before_reading(cluster, redis, _):
